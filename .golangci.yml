@@ -63,6 +63,7 @@ linters:
             - github.com/intentlog/intentlog/internal/ids
             - github.com/google/uuid
             - golang.org/x/net/http/httpguts
+            - golang.org/x/text # bodies in UTF-16
         # Neither does the Fluss client.
         fluss:
           list-mode: strict

@@ -151,7 +151,7 @@ func (c Contract) doubtSuccess(r Request, resp Response) error {
 	case resp.BodyOmitted && c.Reference != "" && !httpbody.IsStream(contentType):
 		return withMessage(ReasonUnexpectedResponse, "status %d, but the body is too long or can't be decoded, so its ID is unknown; "+
 			"ask for a shorter response, or use a contract without Reference and HTTP.ParseResponse", resp.StatusCode)
-	case isPage && sent.AcceptsPage():
+	case isPage && c.Reference == "" && sent.PrefersPage(): // A Reference shows that the service answers in JSON.
 		return nil
 	case isPage:
 		return withMessage(ReasonUnexpectedResponse, "status %d, but with a web page; check the URL (Target.Base and the intent's path), "+

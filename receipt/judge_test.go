@@ -180,7 +180,7 @@ func TestJudgeErrorWithStatus200(t *testing.T) {
 		{"result", `{"result":true}`, ""},
 
 		// The failure is elsewhere.
-		{"id", `{"last_run":{"error":"timeout"}}`, ""},
+		{"id", `{"name":"nightly","last_run":{"error":"timeout"}}`, ""},
 		{"items.0.id", `{"items":[{},{"error":true}]}`, ""},
 
 		// Errors beside an ID may be warnings, but a flag speaks for the object.
@@ -188,6 +188,10 @@ func TestJudgeErrorWithStatus200(t *testing.T) {
 		{"data.id", `{"data":{"id":"a"},"error":"partial"}`, ""},
 		{"data.id", `{"data":{"id":"a","ok":false},"error":"partial"}`, "data.ok"},
 		{"", `{"error":"denied"}`, "error"},
+
+		// Without an ID, an envelope is opened.
+		{"id", `{"json":{"error":"timeout"}}`, "json.error"},
+		{"", `{"data":{"create":{"ok":false}}}`, "data.create.ok"},
 	} {
 		got, err := receipt.Contract{Reference: row.reference}.Judge(receipt.Request{}, response(200, row.body))
 		if row.field == "" {

@@ -6,7 +6,6 @@ import (
 	"compress/flate"
 	"compress/gzip"
 	"compress/zlib"
-	"encoding/binary"
 	"encoding/json"
 	"encoding/xml"
 	"fmt"
@@ -15,7 +14,10 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"unicode/utf16"
+	"unicode/utf8"
+
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
 )
 
 // MediaType returns the media type of a Content-Type in lower case, without parameters.
@@ -40,21 +42,11 @@ func WithoutBOM(body []byte) []byte {
 
 // toUTF8 converts a text that begins with a byte order mark, and removes that mark.
 func toUTF8(text []byte) []byte {
-	var order binary.ByteOrder
-	switch {
-	case bytes.HasPrefix(text, []byte("\xff\xfe")):
-		order = binary.LittleEndian
-	case bytes.HasPrefix(text, []byte("\xfe\xff")):
-		order = binary.BigEndian
-	default:
-		return bytes.TrimLeft(text, "\ufeff") // A PHP script sends one for each file that has one.
+	if len(text) == 0 || text[0] < utf8.RuneSelf { // Nearly every body has none, and shouldn't be copied.
+		return text
 	}
-
-	units := make([]uint16, len(text)/2-1)
-	for i := range units {
-		units[i] = order.Uint16(text[2+2*i:])
-	}
-	return []byte(string(utf16.Decode(units)))
+	text, _, _ = transform.Bytes(unicode.BOMOverride(transform.Nop), text) // It replaces what it can't decode.
+	return bytes.TrimLeft(text, "\ufeff")                                  // A PHP script sends one for each file that has one.
 }
 
 // isJSON reports whether a Content-Type is JSON, including vendor types such as
@@ -151,6 +143,11 @@ func Value(doc []byte, path string) []byte {
 	return doc
 }
 
+// AnyValue reports whether match is true for a value in JSON, XML or a form, at any depth.
+func AnyValue(body []byte, match func(value string) bool) bool {
+	return Request{Body: WithoutBOM(body)}.anyValue(func(_, value string) bool { return match(value) })
+}
+
 // member returns a field of a JSON object or an element of an array, or nil if there is none.
 func member(doc []byte, name string) []byte {
 	var array []json.RawMessage
@@ -180,7 +177,7 @@ func Message(body []byte) string {
 }
 
 func jsonMessage(object map[string]json.RawMessage, depth int) string {
-	for _, name := range []string{"message", "Message", "error_description", "description", "detail", "error", "errors", "userErrors", "title", "reason"} {
+	for _, name := range []string{"message", "Message", "msg", "errorMessage", "error_message", "error_msg", "error_description", "description", "detail", "error", "errors", "userErrors", "title", "reason"} {
 		value := bytes.TrimSpace(object[name])
 		var text string
 		if json.Unmarshal(value, &text) == nil && text != "" {

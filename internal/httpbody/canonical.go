@@ -6,11 +6,16 @@ import (
 	"fmt"
 	"mime"
 	"net/url"
+	"regexp"
 	"slices"
 	"strings"
 )
 
-// Canonical returns a text that two bodies share if they are [Equal], so that a hash can stand in
+// chunkSignature matches the signature of a chunk. S3 clients without TLS sign each chunk again
+// in every request.
+var chunkSignature = regexp.MustCompile(`[;-](chunk|trailer)-signature[=:][0-9a-f]{64}`)
+
+// Canonical returns a text that two bodies share if they mean the same, so that a hash can stand in
 // for one of them. It includes the Content-Type. ok is false for a body that has no other spelling.
 //
 // Logs store hashes of the result, so it must never change.
@@ -40,7 +45,8 @@ func Canonical(contentType string, body []byte) (text string, ok bool) {
 	return spell([]any{media, params, value}), true
 }
 
-// canonicalParts returns the fields of a form, or else the text between the boundaries.
+// canonicalParts returns the fields of a form, which SDKs often write in the order of a map. For
+// other types, in which the order matters, it returns the text between the boundaries.
 func canonicalParts(media string, body []byte, boundary string) (value any, ok bool) {
 	if boundary == "" {
 		return nil, false

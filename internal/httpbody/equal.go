@@ -5,66 +5,24 @@ import (
 	"encoding/json"
 	"io"
 	"maps"
-	"mime"
 	"mime/multipart"
 	"net/textproto"
 	"net/url"
 	"reflect"
 	"regexp"
 	"slices"
-	"strings"
 	"unicode/utf8"
 )
-
-// chunkSignature matches the signature of a chunk. S3 clients without TLS sign each chunk again
-// in every request.
-var chunkSignature = regexp.MustCompile(`[;-](chunk|trailer)-signature[=:][0-9a-f]{64}`)
 
 // Equal reports whether two bodies mean the same, given their Content-Types. Comparing bytes isn't
 // enough for an SDK that repeats a request: multipart boundaries are random, and encoders vary the
 // whitespace of JSON and the order of fields.
+//
+// An erased request keeps only a hash of its [Canonical] text, and must get the same answer.
 func Equal(typeA string, a []byte, typeB string, b []byte) bool {
-	media, paramsA, errA := mime.ParseMediaType(typeA)
-	mediaB, paramsB, errB := mime.ParseMediaType(typeB)
-	if errA != nil || errB != nil || media != mediaB {
-		return false
-	}
-
-	switch {
-	case strings.HasPrefix(media, "multipart/"):
-		return equalMultipart(media, a, paramsA["boundary"], b, paramsB["boundary"])
-	case !maps.Equal(paramsA, paramsB):
-		return false
-	case bytes.Contains(a, []byte(";chunk-signature=")):
-		return bytes.Equal(chunkSignature.ReplaceAll(a, nil), chunkSignature.ReplaceAll(b, nil))
-	case isJSON(media):
-		valueA, okA := parseJSON(a)
-		valueB, okB := parseJSON(b)
-		return okA && okB && reflect.DeepEqual(valueA, valueB)
-	case IsForm(media):
-		formA, errA := url.ParseQuery(string(a))
-		formB, errB := url.ParseQuery(string(b))
-		return errA == nil && errB == nil && reflect.DeepEqual(formA, formB)
-	}
-	return false
-}
-
-// equalMultipart reports whether two multipart bodies have the same parts. In a form, fields with
-// different names may come in any order, because SDKs often write them by ranging over a map.
-func equalMultipart(media string, a []byte, boundaryA string, b []byte, boundaryB string) bool {
-	if boundaryA == "" || boundaryB == "" {
-		return false
-	}
-	if slices.EqualFunc(bytes.Split(a, []byte(boundaryA)), bytes.Split(b, []byte(boundaryB)), bytes.Equal) {
-		return true
-	}
-	if media != "multipart/form-data" {
-		return false // In other types, such as multipart/mixed, the order of the parts matters.
-	}
-
-	formA, okA := parseMultipartForm(a, boundaryA)
-	formB, okB := parseMultipartForm(b, boundaryB)
-	return okA && okB && reflect.DeepEqual(formA, formB)
+	textA, okA := Canonical(typeA, a)
+	textB, okB := Canonical(typeB, b)
+	return okA && okB && textA == textB
 }
 
 // A formPart is one value of a multipart form. Its header holds any file name and content type.

@@ -6,20 +6,22 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
-	"unicode"
 
 	"github.com/intentlog/intentlog/internal/ids"
 )
 
 // This file looks for signs of failure in the body of a successful response. They are guesses,
-// which may withhold a success, but never prove that nothing happened.
+// which may withhold a success, but never prove that nothing happened. excuse.go says which signs
+// don't count.
 
 // The names of the fields that can report a failure, as [plainName] spells them.
 var (
-	errorFields = []string{"error", "errors", "errorcode", "errcode", "usererrors"}
+	errorFields = []string{"error", "errors", "errorcode", "errcode", "errortype", "usererrors"}
 	flagFields  = []string{"ok", "success", "issuccess", "successful", "succeeded"}
 	stateFields = []string{"status", "state", "result", "outcome", "stat", "ack"}
+	codeFields  = []string{"status", "statuscode", "code"}
 )
 
 // A Sign is the part of a body that reports a failure.
@@ -31,21 +33,45 @@ type Sign struct {
 
 // Failure looks for a sign of failure in a JSON or XML body. In JSON it reads the top level, and
 // each object on the way to the ID. reference is the ID's path, as for [Field], or "" if it is
-// unknown. What the request has asked for, or has sent itself, is no sign.
+// unknown. Without an ID, it also looks into an envelope or a GraphQL result. What the request has
+// asked for, or has sent itself, is no sign.
 func Failure(body []byte, reference string, req Request) (_ Sign, found bool) {
 	if root, isXML := parseXML(body); isXML {
 		return xmlFailure(root, body, req)
 	}
+	return jsonFailure(body, reference, req)
+}
 
-	levels := levelsOf(body, reference)
-	id := idIn(levels, reference, req)
-	for _, level := range levels {
-		if sign, found := level.failure(id, req); found {
-			sign.Message = cmp.Or(Message(level.text), Message(body))
-			return sign, true
+func jsonFailure(body []byte, reference string, req Request) (_ Sign, found bool) {
+	outer := answerIn(body, "", reference, req)
+	sign, found := outer.failure()
+	if found || outer.hasID {
+		return sign, found
+	}
+
+	top := outer.levels[0]
+	if len(top.fields) == 1 {
+		for name, value := range top.fields {
+			sign, found = outer.within(name, value).failure()
 		}
 	}
-	return Sign{}, false
+	if !found && top.isGraphQL() {
+		return outer.graphQLFailure()
+	}
+	return sign, found
+}
+
+// An answer is a response's body, or a part of one that may have an ID of its own.
+type answer struct {
+	body   []byte // the whole body
+	levels []level
+	req    Request
+
+	idField    string // the name of the ID's field in the last level
+	hasID      bool
+	isIDNeeded bool // The contract says where the ID is.
+	hasData    bool // There is no such contract, and the answer may be a partial GraphQL result.
+	hasStates  bool // A failed state is that of the request's effect.
 }
 
 // A level is one object of a document.
@@ -56,57 +82,83 @@ type level struct {
 	next   string // the field that leads to the ID, or ""
 }
 
-// levelsOf returns the values on the way to the ID, outermost first. There is at least one.
-func levelsOf(doc []byte, reference string) (levels []level) {
-	path := ""
+// answerIn finds the values on the way to the ID. Without a reference, that is the field "id". The
+// "id" of JSON-RPC only repeats that of the request. path is where doc is in the body.
+func answerIn(doc []byte, path, reference string, req Request) answer {
+	a := answer{body: doc, req: req, isIDNeeded: reference != "", hasStates: true}
 	for next := range strings.SplitSeq(reference, ".") {
 		l := level{text: doc, path: path, next: next}
-		if json.Unmarshal(doc, &l.fields) == nil {
-			doc = l.fields[next]
-		} else {
-			doc = member(doc, next) // An array has elements, but no fields.
+		if json.Unmarshal(doc, &l.fields) != nil && next != "" {
+			if element := member(doc, next); element != nil {
+				l.fields = map[string]json.RawMessage{next: element}
+			}
 		}
-		levels = append(levels, l)
+		a.levels = append(a.levels, l)
+		doc = l.fields[next]
 		path += next + "."
 	}
-	return levels
-}
 
-// An objectID is what a body says about the object that the request has made.
-type objectID struct {
-	field  string // the name of the ID's field
-	value  string
-	exists bool
-}
-
-// idIn finds the object's ID. Without a reference, that is the field "id", or any part of a GraphQL
-// result. The "id" of JSON-RPC only repeats that of the request.
-func idIn(levels []level, reference string, req Request) objectID {
-	last := levels[len(levels)-1]
-	id := objectID{field: last.next}
+	last := a.levels[len(a.levels)-1]
+	a.idField = last.next
 	if reference == "" {
 		for name := range last.fields {
 			if strings.EqualFold(name, "id") {
-				id.field = max(id.field, name)
+				a.idField = max(a.idField, name)
 			}
 		}
 	}
-
-	id.value = textOf(last.fields[id.field])
-	if last.fields == nil && reference != "" {
-		id.value = Field(last.text, id.field)
-	}
-	if len(levels) == 1 && id.field == "id" && last.isRPC(req) {
-		return objectID{}
+	if len(a.levels) == 1 && a.idField == "id" && last.isRPC(req) {
+		a.idField = ""
+		return a
 	}
 
-	id.exists = !ids.IsZeroReference(id.value) || (reference == "" && hasMember(last.fields["data"]))
-	return id
+	id := textOf(last.fields[a.idField])
+	a.hasID = !ids.IsZeroReference(id) && id != "true" && id != "false"
+	a.hasData = reference == "" && hasMember(last.fields["data"])
+	return a
+}
+
+// within returns the answer that is the value of one of a's fields.
+func (a answer) within(name string, value []byte) answer {
+	inner := answerIn(value, a.levels[0].path+name+".", "", a.req)
+	inner.body = a.body
+	return inner
+}
+
+// graphQLFailure looks at the result of each operation. A state doesn't count there, because the
+// result of a query may describe any object, such as a failed build.
+func (a answer) graphQLFailure() (_ Sign, found bool) {
+	data := a.within("data", a.levels[0].fields["data"])
+	if data.hasID {
+		return Sign{}, false // It is the object itself, as in JSON:API.
+	}
+
+	results := []answer{data}
+	for _, name := range slices.Sorted(maps.Keys(data.levels[0].fields)) {
+		results = append(results, data.within(name, data.levels[0].fields[name]))
+	}
+	for _, result := range results {
+		result.hasStates = false
+		if sign, found := result.failure(); found {
+			return sign, true
+		}
+	}
+	return Sign{}, false
 }
 
 // isRPC reports whether an object is a JSON-RPC response. Version 1 doesn't name itself.
 func (l level) isRPC(req Request) bool {
 	return l.fields["jsonrpc"] != nil || (l.fields["error"] != nil && Value(req.Body, "method") != nil && Value(req.Body, "params") != nil)
+}
+
+// isGraphQL reports whether an object has only the fields of a GraphQL response.
+func (l level) isGraphQL() bool {
+	for name := range l.fields {
+		if name != "data" && name != "errors" && name != "extensions" {
+			return false
+		}
+	}
+	return l.fields["data"] != nil
 }
 
 // hasMember reports whether a JSON object or array has a member that isn't null.
@@ -123,54 +175,65 @@ func hasMember(text []byte) bool {
 	return slices.ContainsFunc(slices.AppendSeq(members, maps.Values(object)), func(m json.RawMessage) bool { return string(m) != "null" })
 }
 
-// failure returns the sign of failure among an object's fields. If there are several, it prefers an
-// error to a state, and then goes by their names.
-func (l level) failure(id objectID, req Request) (first Sign, found bool) {
-	for name, value := range l.fields {
-		sign, isSign := l.signIn(name, value, id, req)
-		isFirst := !found || (first.IsState && !sign.IsState) || (first.IsState == sign.IsState && sign.Text < first.Text)
-		if isSign && isFirst {
-			first = sign
-			found = true
+// failure returns the sign of failure in the outermost level that has one. If there are several, it
+// prefers an error to a state, and then goes by their names.
+func (a answer) failure() (first Sign, found bool) {
+	for _, l := range a.levels {
+		for name, value := range l.fields {
+			isSign, isState := a.judge(l, name, value)
+			if !isSign || (isState && !a.hasStates) || a.excuses(name, value) {
+				continue
+			}
+
+			sign := Sign{Text: fmt.Sprintf("%.60q reports a failure", l.path+name), IsState: isState}
+			if !found || (first.IsState && !sign.IsState) || (first.IsState == sign.IsState && sign.Text < first.Text) {
+				first = sign
+				found = true
+			}
+		}
+
+		if found {
+			first.Message = cmp.Or(Message(l.text), Message(a.body))
+			return first, true
 		}
 	}
-	return first, found
+	return Sign{}, false
 }
 
-// signIn reports whether one field is a sign of failure.
-func (l level) signIn(name string, value []byte, id objectID, req Request) (Sign, bool) {
-	var isSign, isState bool
+// judge reports whether a field looks like a failure, and whether that is the state of an object.
+func (a answer) judge(l level, name string, value []byte) (isSign, isState bool) {
 	switch plain := plainName(name); {
 	case name == l.next && string(value) == "false":
-		isSign = true
-	case name == id.field && textOf(value) == "-1":
-		isSign = true
-		isState = true
+		return true, false
+	case name == a.idField && textOf(value) == "-1":
+		return true, true
 	case slices.Contains(errorFields, plain):
-		isSign = !id.exists && !isHarmless(value) // An object that was created may come with warnings.
+		return a.isError(l, plain, value), false
+	case plain == "succeeded" && textOf(value) == "0" && a.hasID:
+		return false, false // It is a count, as of a batch that has just been created.
 	case slices.Contains(flagFields, plain):
-		isSign = slices.Contains([]string{"false", "0"}, strings.ToLower(textOf(value)))
-		isState = id.exists
-	case slices.Contains(stateFields, plain):
-		state := textOf(value)
-		isSign = failureIn(state) != "" && !req.asksFor(state)
-		isState = true
+		return slices.Contains([]string{"false", "0"}, strings.ToLower(textOf(value))), a.hasID || a.hasData
+	case slices.Contains(stateFields, plain) && failureIn(textOf(value)) != "":
+		return true, true
+	case slices.Contains(codeFields, plain) && !a.hasID:
+		code, _ := strconv.Atoi(textOf(value)) // Any other value is no HTTP status.
+		return (code >= 400 && code <= 599) || (plain == "status" && strings.EqualFold(textOf(value), "false")), false
 	}
-
-	if !isSign || req.hasField(name, value) {
-		return Sign{}, false
-	}
-	return Sign{Text: fmt.Sprintf("%.60q reports a failure", l.path+name), IsState: isState}, true
+	return false, false
 }
 
-// plainName removes what varies between the spellings of a name, such as error_code and ErrorCode.
-func plainName(name string) string {
-	return strings.Map(func(c rune) rune {
-		if strings.ContainsRune("_- .", c) {
-			return -1
-		}
-		return unicode.ToLower(c)
-	}, name)
+// isError reports whether one of the [errorFields] reports a failure.
+func (a answer) isError(l level, plain string, value []byte) bool {
+	switch {
+	case a.hasID:
+		return false // An object that was created may come with warnings.
+	case a.hasData && plain != "error" && plain != "errortype":
+		return false // So may a partial result, but not under those names.
+	case a.isIDNeeded && textOf(value) == "200":
+		// That is "OK" at most services, but an ordinary error code at some.
+		return anyMessage(l.text, func(message string) bool { return !meansNoError(message) })
+	}
+	return !isHarmless(value)
 }
 
 // textOf returns the text of a JSON string, number or Boolean, and "" for any other value.
@@ -185,47 +248,4 @@ func textOf(value []byte) string {
 	var text string
 	_ = json.Unmarshal(value, &text) // It comes from a valid document.
 	return text
-}
-
-// isHarmless reports whether a JSON value is one that services use for "no error", such as null, 0,
-// "OK" or [].
-func isHarmless(value []byte) bool {
-	const maxSize = 1 << 10 // A list of errors can be huge, so don't decode it.
-	var decoded any
-	if len(value) > maxSize || json.Unmarshal(value, &decoded) != nil {
-		return false
-	}
-
-	isError := func(_ string, leaf any) bool {
-		text := plainName(fmt.Sprint(leaf))
-		isZero := leaf == nil || strings.Trim(text, "0") == ""
-		return !isZero && !slices.Contains([]string{"false", "null", "none", "ok", "200", "success", "successful", "noerror", "noerrors"}, text)
-	}
-	isNumber := func(_ string, leaf any) bool { _, ok := leaf.(float64); return ok }
-	isText := func(_ string, leaf any) bool { _, ok := leaf.(string); return ok }
-
-	if list, isList := decoded.([]any); isList {
-		return len(list) == 0
-	}
-	if _, isObject := decoded.(map[string]any); isObject && anyLeaf("", decoded, isNumber) && !anyLeaf("", decoded, isText) {
-		return false // Many errors have the code 0, so an object needs a message such as "OK" too.
-	}
-	return !anyLeaf("", decoded, isError)
-}
-
-// anyLeaf reports whether match is true for a scalar in a decoded JSON value. It also passes the
-// name of the closest field.
-func anyLeaf(name string, value any, match func(name string, leaf any) bool) bool {
-	switch value := value.(type) {
-	case []any:
-		return slices.ContainsFunc(value, func(element any) bool { return anyLeaf(name, element, match) })
-	case map[string]any:
-		for name, field := range value {
-			if anyLeaf(name, field, match) {
-				return true
-			}
-		}
-		return false
-	}
-	return match(name, value)
 }

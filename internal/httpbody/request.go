@@ -7,7 +7,6 @@ import (
 	"mime"
 	"net/http"
 	"net/url"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -20,15 +19,23 @@ type Request struct {
 	Body   []byte
 }
 
-// AcceptsPage reports whether the request asks for HTML by name.
-func (r Request) AcceptsPage() bool {
+// PrefersPage reports whether the request asks for HTML by name, and for nothing else before that.
+func (r Request) PrefersPage() bool {
+	var page, other float64
 	for offer := range strings.SplitSeq(strings.Join(r.Header.Values("Accept"), ","), ",") {
 		media, params, _ := mime.ParseMediaType(offer) // A malformed offer asks for nothing.
-		if quality, err := strconv.ParseFloat(params["q"], 64); isHTML(media) && (err != nil || quality > 0) {
-			return true
+		quality, err := strconv.ParseFloat(params["q"], 64)
+		if err != nil {
+			quality = 1
+		}
+
+		if isHTML(media) {
+			page = max(page, quality)
+		} else if media != "" {
+			other = max(other, quality)
 		}
 	}
-	return false
+	return page > 0 && page >= other
 }
 
 // Contains reports whether a text occurs anywhere in the request, escaped or not.
@@ -46,38 +53,6 @@ func (r Request) Contains(text string) bool {
 	return r.anyValue(func(_, value string) bool {
 		return strings.Contains(strings.ReplaceAll(value, `\/`, "/"), text) // The value may be JSON itself.
 	})
-}
-
-// asksFor reports whether the request asks for a failed state, as /reject_claim or
-// {"action":"reject"} does for "rejected". A sentence that mentions the state doesn't.
-func (r Request) asksFor(state string) bool {
-	failure := failureIn(state)
-	path, _, _ := strings.Cut(r.Path, "?")
-	if slices.ContainsFunc(wordsOf(path), func(word string) bool { return failures[word] == failure }) {
-		return true
-	}
-	return r.anyValue(func(_, value string) bool {
-		return strings.EqualFold(value, state) || failures[strings.ToLower(value)] == failure
-	})
-}
-
-// hasField reports whether a field of the response only repeats what the request has sent.
-func (r Request) hasField(name string, value []byte) bool {
-	if len(value) > 2*len(r.Body)+len(r.Path)+100 { // It is too long for that, and may be too long to decode.
-		return false
-	}
-
-	sent := map[[2]string]bool{}
-	r.anyValue(func(name, value string) bool {
-		sent[[2]string{plainName(name), strings.ToLower(value)}] = true
-		return false
-	})
-	isSet := func(_ string, leaf any) bool { return leaf != nil }
-	isNew := func(name string, leaf any) bool {
-		return leaf != nil && !sent[[2]string{plainName(name), strings.ToLower(fmt.Sprint(leaf))}]
-	}
-	field := decodeJSON(value)
-	return anyLeaf(name, field, isSet) && !anyLeaf(name, field, isNew)
 }
 
 // anyValue reports whether match is true for a parameter of the query or a value in the body.
@@ -133,44 +108,19 @@ func decodeJSON(text []byte) (value any) {
 	return value
 }
 
-// failures maps each form of a word for a failure to that failure.
-var failures = map[string]string{
-	"fail": "failed", "failed": "failed", "failure": "failed", "failures": "failed", "unsuccessful": "failed", "ko": "failed", "nok": "failed",
-	"err": "error", "error": "error", "errors": "error", "errored": "error",
-	"decline": "declined", "declined": "declined", "declines": "declined",
-	"deny": "denied", "denied": "denied", "denial": "denied", "denials": "denied",
-	"refuse": "refused", "refused": "refused", "refusal": "refused", "refusals": "refused",
-	"reject": "rejected", "rejected": "rejected", "rejection": "rejected", "rejections": "rejected",
-}
-
-// failureIn returns the failure that a state names, such as "declined" for card_declined or
-// DeclinedByIssuer, or "". A sentence isn't a state, and neither no_error nor done_with_errors is a
-// failure.
-func failureIn(state string) string {
-	const maxLength = 64
-	state = strings.TrimSpace(state)
-	if len(state) > maxLength || strings.ContainsAny(state, " \n/") {
-		return ""
+// anyLeaf reports whether match is true for a scalar in a decoded JSON value. It also passes the
+// name of the closest field.
+func anyLeaf(name string, value any, match func(name string, leaf any) bool) bool {
+	switch value := value.(type) {
+	case []any:
+		return slices.ContainsFunc(value, func(element any) bool { return anyLeaf(name, element, match) })
+	case map[string]any:
+		for name, field := range value {
+			if anyLeaf(name, field, match) {
+				return true
+			}
+		}
+		return false
 	}
-
-	words := wordsOf(state)
-	isQualifier := func(word string) bool { return slices.Contains([]string{"no", "not", "non", "with", "without"}, word) }
-	switch {
-	case len(words) == 0 || slices.ContainsFunc(words[:len(words)-1], isQualifier):
-		return ""
-	case failures[words[0]] == words[0] && words[0] != "error":
-		return words[0]
-	}
-	return failures[words[len(words)-1]]
-}
-
-var word = regexp.MustCompile(`[A-Z]?[a-z]+|[A-Z]+`)
-
-// wordsOf returns the words of a name such as reject_claim or RejectClaim, in lower case.
-func wordsOf(name string) []string {
-	words := word.FindAllString(name, -1)
-	for i := range words {
-		words[i] = strings.ToLower(words[i])
-	}
-	return words
+	return match(name, value)
 }

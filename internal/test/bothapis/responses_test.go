@@ -24,6 +24,8 @@ const (
 
 	page     = "<!DOCTYPE html><html><body>Please log in</body></html>"
 	htmlType = "Content-Type: text/html"
+
+	failedPayout = `{"id":"po_1","status":"failed"}`
 )
 
 func soap(body string) string {
@@ -45,7 +47,7 @@ func TestResponseWithStatus200(t *testing.T) {
 		body, header string
 		status       int
 		in           intent.Intent // defaults to order
-		only         string        // "Reference" or "none"; by default the row holds for both contracts
+		only         string        // one of the contracts below; by default, "none" and "Reference"
 	}{
 		// Pages.
 		{want: unexpected, body: page, header: htmlType},
@@ -53,7 +55,9 @@ func TestResponseWithStatus200(t *testing.T) {
 		{want: unexpected, body: "\ufeff\n<html lang=en>", header: "Content-Type: application/json"},
 		{want: unexpected, body: `<?xml version="1.0"?>` + page, header: "Content-Type: application/xhtml+xml"},
 		{want: unexpected, body: page, header: htmlType, in: order.WithHeader("Accept", "*/*, text/html;q=0")},
-		{want: confirmed, body: page, header: htmlType, in: order.WithHeader("Accept", "text/html, */*;q=0.8")},
+		{want: unexpected, body: page, header: htmlType, in: order.WithHeader("Accept", "application/json, text/html;q=0.9")},
+		{want: unexpected, body: page, header: htmlType, in: order.WithHeader("Accept", "text/html"), only: "Reference"},
+		{want: confirmed, body: page, header: htmlType, in: order.WithHeader("Accept", "text/html, */*;q=0.8"), only: "none"},
 		{want: confirmed, body: `{"id":7}`, header: htmlType},
 		{want: confirmed, body: `<?xml version="1.0"?><ticket id="7"/>`, header: htmlType},
 		{want: confirmed, body: "OK", header: htmlType},
@@ -76,6 +80,63 @@ func TestResponseWithStatus200(t *testing.T) {
 		{want: confirmed, body: `{"success":false}`, in: intent.POST(Target, "/runs", url.Values{"run[success]": {"false"}})},
 		{want: confirmed, body: `{"id":7,"errors":["a label was ignored"]}`},
 		{want: confirmed, body: `{"data":{"a":null,"b":{}},"errors":[{"message":"slow"}]}`, only: "none"},
+
+		// Errors in place of the ID.
+		{want: refused, body: `{"error":{"InsufficientFunds":{}}}`},
+		{want: refused, body: `{"error":{"Transfer":{"InsufficientFunds":null}}}`},
+		{want: refused, body: `{"error_code":200,"error_msg":"Permissions error"}`, only: "Reference"},
+		{want: refused, body: `{"id":true,"error":"no such board"}`},
+		{want: refused, body: `[false]`, only: "index"},
+		{want: refused, body: `{"status":false}`},
+		{want: refused, body: `{"status":422}`},
+		{want: refused, body: `{"statusCode":500,"body":"oops"}`},
+		{want: refused, body: `{"code":"404","data":{"retry":false}}`},
+		{want: refused, body: `{"errorType":"Runtime.ExitError"}`},
+		{want: refused, body: `{"data":{"balance":5},"error":"insufficient funds"}`},
+		{want: confirmed, body: `[{"id":7}]`, only: "index"},
+		{want: confirmed, body: `{"error_code":200,"error_msg":"OK"}`},
+		{want: confirmed, body: `{"error":{"code":null,"param":null},"errors":{"email":[]},"errorType":"None"}`},
+		{want: confirmed, body: `{"data":{"balance":5},"error":""}`},
+		{want: confirmed, body: `{"id":7,"status":false,"code":404,"errorType":"Timeout"}`},
+		{want: confirmed, body: `{"status":201,"code":600}`},
+		{want: confirmed, body: `{"id":"batch_1","succeeded":0}`},
+		{want: refused, body: `{"id":"batch_1","succeeded":false}`},
+		{want: refused, body: `{"succeeded":0}`},
+
+		// Envelopes and GraphQL.
+		{want: refused, body: `{"json":{"errors":[["RATELIMIT","try again"]]}}`},
+		{want: refused, body: `{"payment":{"id":"p1","status":"failed"}}`},
+		{want: refused, body: `{"data":{"create":{"product":null,"userErrors":[{"message":"no title"}]}}}`},
+		{want: refused, body: `{"data":{"create":{"success":false}},"extensions":{}}`},
+		{want: confirmed, body: `{"json":{"errors":[],"data":{"id":"t3"}}}`},
+		{want: confirmed, body: `{"ticket":{"id":7,"errors":["a label was ignored"]}}`},
+		{want: confirmed, body: `{"last_run":{"status":"failed"},"name":"nightly"}`},
+		{want: confirmed, body: `{"data":{"create":{"product":{"id":"p1"},"userErrors":[]}}}`},
+		{want: confirmed, body: `{"data":{"build":{"status":"FAILED"}}}`},
+		{want: confirmed, body: `{"data":{"id":"1","attributes":{"code":404}}}`},
+
+		// What the request only mentions is no excuse.
+		{want: refused, body: failedPayout, in: post("/payouts", `{"currency":"NOK"}`)},
+		{want: refused, body: failedPayout, in: post("/payouts", `{"surname":"Ko","address":{"state":"KO"}}`)},
+		{want: refused, body: failedPayout, in: post("/payouts", `{"notify_on":["failed"]}`)},
+		{want: refused, body: failedPayout, in: post("/payouts", `{"callback":"failed","transaction":"fail","action":"retry_failed"}`)},
+		{want: refused, body: failedPayout, in: post("/templates/payment-failed/send", `{}`)},
+		{want: refused, body: failedPayout, in: post("/payouts/failed-1729", `{}`)},
+		{want: refused, body: failedPayout, in: post("/rates/NOK", `{}`)},
+		{want: refused, body: failedPayout, in: post("/decline", `{}`)},
+		{want: refused, body: `{"id":7,"status":"error"}`, in: post("/alerts", `{"severity":"error"}`)},
+		{want: refused, body: `{"success":false,"message":"invalid API key"}`, in: post("/alerts", `{"success":false}`)},
+		{want: refused, body: `{"status":"error","errorMsg":"invalid API key"}`, in: post("/alerts", `{"status":"error"}`)},
+		{want: refused, body: `{"status":"denied"}`, in: post("/claims/7/reject", `{}`)},
+		{want: refused, body: `{"status":"rejected"}`, in: post("/claims/7", `{"verdict":"rejected"}`)},
+		{want: confirmed, body: `{"id":7,"status":"denied"}`, in: post("/claims/7/reject", `{}`)},
+		{want: confirmed, body: `{"status":"rejected","message":"Claim rejected"}`, in: post("/claims/reject/7", `{}`)},
+		{want: confirmed, body: `{"status":"rejected"}`, in: post("/claims/7", `{"reviewDecision":"REJECT"}`)},
+		{want: confirmed, body: `{"status":"rejected"}`, in: post("/?Action=RejectClaim", `{}`)},
+		{want: confirmed, body: failedPayout, in: post("/payouts/po_1", `{"new_status":"failed"}`)},
+		{want: confirmed, body: `{"id":7,"status":"KO"}`, in: post("/checks", `{"status":"KO"}`)},
+		{want: confirmed, body: `{"success":false,"message":"disk full"}`, in: post("/alerts", `{"success":false,"text":"disk full"}`)},
+		{want: confirmed, body: `{"id":7,"success":false,"message":"recorded"}`, in: post("/alerts", `{"success":false}`)},
 
 		// States.
 		{want: refused, body: `{"id":7,"status":"declined"}`},
@@ -101,6 +162,11 @@ func TestResponseWithStatus200(t *testing.T) {
 		{want: refused, body: "<?xml version='1.0' encoding='ISO-8859-1'?><r><to>M\xfcller</to><success>false</success></r>"},
 		{want: refused, body: utf16(`<r><Errors><Error Number="7">No funds</Error></Errors></r>`)},
 		{want: refused, body: `<error code="5"/>`, header: "Content-Type: text/xml"},
+		{want: refused, body: `<error>amount must be < 100</error>`},
+		{want: refused, body: `<error>< 100 is too little</error>`},
+		{want: refused, body: `<r><message>a < b & c</message><success>false</success></r>`},
+		{want: refused, body: `<r><status>failed`},
+		{want: confirmed, body: `<r><note>a < b</note><status>ok</status><error/></r>`},
 		{want: confirmed, body: `<ApiResponse Status="OK"><Errors/></ApiResponse>`},
 		{want: confirmed, body: "<r><errors type=\"array\">\n</errors></r>"},
 		{want: confirmed, body: `<r><id>7</id><errors><e>a label was ignored</e></errors></r>`},
@@ -117,8 +183,8 @@ func TestResponseWithStatus200(t *testing.T) {
 		{want: refused, body: utf16(`{"ok":false}`)},
 		{want: refused, body: `{"ok":false}`, header: "Content-Encoding: UTF-8"},
 	} {
-		for kind, contract := range map[string]receipt.Contract{"none": {}, "Reference": {Reference: "id"}} {
-			if cmp.Or(row.only, kind) != kind {
+		for kind, contract := range map[string]receipt.Contract{"none": {}, "Reference": {Reference: "id"}, "index": {Reference: "0.id"}} {
+			if !strings.Contains(cmp.Or(row.only, "none Reference"), kind) {
 				continue
 			}
 			Run(t, fmt.Sprint(i, "/", kind), func(t *testing.T, api API) {
