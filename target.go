@@ -64,17 +64,16 @@ type Target struct {
 	Ready func(context.Context) error
 	// Transport sends the HTTP requests. It must not retry them or change their idempotency keys;
 	// see https://github.com/intentlog/intentlog/blob/main/docs/http-clients.md.
-	// Defaults to http.DefaultTransport. Claim.Do uses your client instead.
+	// Defaults to http.DefaultTransport, which is read for each request. Claim.Do uses your client
+	// instead.
 	//
 	// http.DefaultTransport keeps only two idle connections to a host. Once it has discarded one,
 	// that host's requests go through a clone that keeps up to 128, but only for half a second,
-	// because a connection that has died while idle can cost a manual review. That lasts until 100
-	// seconds pass without three requests at once. Meanwhile even a lone caller reconnects after
-	// each pause. A transport that you set here, or whose connection limits you have changed, is
-	// never cloned.
-	//
-	// A Worker reads http.DefaultTransport for its Targets when it is opened. In a test, activate a
-	// mock such as httpmock before you call Open, or the requests go to the real service.
+	// because a connection that has died while idle can cost a manual review. The clone is replaced
+	// every two seconds, so that a server with few threads gets to serve every connection. That
+	// lasts until 100 seconds pass without three requests at once. Meanwhile even a lone caller
+	// reconnects after each pause. A transport that you set here, or whose connection limits you
+	// have changed, is never cloned.
 	Transport http.RoundTripper
 	// Timeout is how long a request waits without receiving any data from the service. For the Send
 	// function, it limits the whole call. Defaults to 30 seconds, or to 10 minutes for an SDK's

@@ -27,6 +27,11 @@ const (
 	burstConns    = 128
 	burstIdleTime = 500 * time.Millisecond
 
+	// cloneTime is how long a clone gets new requests. Some servers have a thread for each of a few
+	// connections, and let the others wait until one closes. In a burst, the connections that are
+	// being served are never idle for long, so the requests on the others would time out.
+	cloneTime = 2 * time.Second
+
 	// burstTime is how long a burst lasts after its last busy moment. It outlasts the connections
 	// that were left idle in http.DefaultTransport, so that no request returns to a dead one.
 	burstTime = 100 * time.Second
@@ -48,28 +53,24 @@ type burstKey struct {
 // A burst is the state of a host that gets more requests at once than the base keeps connections.
 type burst struct {
 	clone    *http.Transport
+	clonedAt time.Time
 	inFlight int
 	usedAt   time.Time // when a request last returned
 	busyAt   time.Time // when the base last had too few connections, or would have had
 }
 
-// defaultTransport returns the transport for a target that has none.
-func defaultTransport() http.RoundTripper {
-	if base, ok := http.DefaultTransport.(*http.Transport); ok {
-		return burstTransport{base}
-	}
-	return http.DefaultTransport
-}
+// burstTransport sends a request through http.DefaultTransport, or through a clone of it during a
+// burst. Like an http.Client, it reads that variable for each request, because a test may replace
+// it at any time.
+type burstTransport struct{}
 
-// burstTransport sends a request through base, or through a clone of it during a burst.
-type burstTransport struct{ base *http.Transport }
-
-func (t burstTransport) RoundTrip(req *http.Request) (*http.Response, error) {
-	if req.URL == nil || hasOwnLimits(t.base) {
-		return t.base.RoundTrip(req)
+func (burstTransport) RoundTrip(req *http.Request) (*http.Response, error) {
+	base, ok := http.DefaultTransport.(*http.Transport)
+	if !ok || req.URL == nil || hasOwnLimits(base) {
+		return http.DefaultTransport.RoundTrip(req)
 	}
 
-	key := burstKey{t.base, req.URL.Scheme, req.URL.Host}
+	key := burstKey{base, req.URL.Scheme, req.URL.Host}
 	if b, clone := bursts.join(key); b != nil {
 		defer bursts.leave(b)
 		return clone.RoundTrip(req)
@@ -78,7 +79,7 @@ func (t burstTransport) RoundTrip(req *http.Request) (*http.Response, error) {
 	w := &discardWatch{key: key, req: req}
 	w.trace.GetConn = w.onGetConn
 	w.trace.PutIdleConn = w.onPutIdleConn
-	return t.base.RoundTrip(req.WithContext(httptrace.WithClientTrace(req.Context(), &w.trace)))
+	return base.RoundTrip(req.WithContext(httptrace.WithClientTrace(req.Context(), &w.trace)))
 }
 
 // hasOwnLimits reports whether the program has chosen how many connections a transport may have.
@@ -162,8 +163,13 @@ func (t *burstTable) join(key burstKey) (*burst, *http.Transport) {
 	}
 
 	// After a pause the clone has no connections to lose, and the program may have changed the base.
-	if b.inFlight == 0 && now.Sub(b.usedAt) > burstIdleTime {
+	hasPaused := b.inFlight == 0 && now.Sub(b.usedAt) > burstIdleTime
+	if hasPaused || now.Sub(b.clonedAt) > cloneTime {
+		if b.clone != nil {
+			go b.clone.CloseIdleConnections() // The busy ones follow when their responses are read.
+		}
 		b.clone = cloneForBurst(key.base)
+		b.clonedAt = now
 	}
 
 	b.inFlight++

@@ -180,7 +180,9 @@ func isPlain(t http.RoundTripper) bool {
 		return isPlain(t.next)
 	case clientTransport:
 		return isPlain(cmp.Or(t.client.Transport, http.DefaultTransport))
-	case *http.Transport, burstTransport:
+	case burstTransport:
+		return isPlain(http.DefaultTransport)
+	case *http.Transport:
 		return true
 	}
 	return false

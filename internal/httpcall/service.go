@@ -60,7 +60,7 @@ func (s *Service) Check() error {
 	s.prefix = strings.TrimSuffix(u.EscapedPath(), "/")
 
 	if s.Transport == nil {
-		s.Transport = defaultTransport()
+		s.Transport = burstTransport{}
 	}
 	if s.MaxDuration <= 0 {
 		s.MaxDuration = time.Hour

@@ -1,8 +1,10 @@
 package bothapis
 
 import (
+	"context"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"sync"
 	"sync/atomic"
@@ -104,6 +106,49 @@ func TestDeadIdleConnectionsCostNoReviews(t *testing.T) {
 	})
 }
 
+// Such a server lets a connection wait until another one has closed.
+func TestServerWithThreadForEachConnection(t *testing.T) {
+	Run(t, "8 threads and 32 callers", func(t *testing.T, api API) {
+		var effects atomic.Int32
+		threads := make(chan struct{}, 8)
+		var served sync.Map
+		network := pipenet.Serve(t, &http.Server{
+			ConnContext: func(ctx context.Context, conn net.Conn) context.Context {
+				return context.WithValue(ctx, connKey{}, conn)
+			},
+			Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				if _, hasThread := served.LoadOrStore(r.Context().Value(connKey{}), true); !hasThread {
+					threads <- struct{}{}
+				}
+				effects.Add(1)
+				respondSlowly(w, r)
+			}),
+			ConnState: func(conn net.Conn, state http.ConnState) {
+				if _, hasThread := served.Load(conn); hasThread && state == http.StateClosed {
+					<-threads
+				}
+			},
+		})
+		c := &callers{network: network, base: network.AsDefault(t)}
+		c.program = api.Open(t, memstore.New(nil), intentlog.Target{Base: "http://api.example.com"})
+
+		end := time.Now().Add(40 * time.Second)
+		var all sync.WaitGroup
+		for range 32 {
+			all.Go(func() {
+				for time.Now().Before(end) {
+					c.waves(1, 1, 10*commit)
+				}
+			})
+		}
+		all.Wait()
+		require.Zero(t, c.reviews.Load())
+		require.Equal(t, c.jobs.Load(), effects.Load())
+	})
+}
+
+type connKey struct{}
+
 type roundTripFunc func(*http.Request) (*http.Response, error)
 
 func (f roundTripFunc) RoundTrip(req *http.Request) (*http.Response, error) { return f(req) }
@@ -128,6 +173,14 @@ func TestBurstDoesNotBypassMocks(t *testing.T) {
 		}))
 		require.Zero(t, c.waves(3, 32, commit))
 		assert.Zero(t, c.reviews.Load())
+	})
+
+	Run(t, "one that is set up after Open", func(t *testing.T, api API) {
+		c := newCallers(t, api)
+		mock := &service{}
+		http.DefaultTransport = mock // newCallers restores it.
+		require.Zero(t, c.waves(1, 1, 0))
+		require.EqualValues(t, 1, mock.writes.Load())
 	})
 
 	Run(t, "a dialer that is replaced during a pause", func(t *testing.T, api API) {
