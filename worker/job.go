@@ -383,6 +383,10 @@ func (j *Job) Call(ctx context.Context, name string, request intent.Pattern, fn 
 // [JobResult]. If fn returns an error, Compute returns it and records no result. Each such attempt
 // adds events to the job, so don't use Compute to wait for something.
 //
+// If the recorded result has a field that T lacks, Compute returns an error that names it. So to
+// rename a field, keep its old name in a json tag. A field that you add reads as zero in the jobs
+// that are already open.
+//
 // Each computation needs its own name, of 1 to 1,024 bytes of UTF-8. If the name has already
 // returned a result in this run, Compute returns [intentlog.ErrActionReused], because a loop would
 // otherwise get its first result forever.
@@ -415,6 +419,10 @@ func Compute[T any](ctx context.Context, j *Job, name string, fn func(context.Co
 		if err != nil {
 			return zero, err
 		}
+		if _, err := decodeComputed[T](what, text); err != nil { // Once recorded, it would fail every run.
+			return zero, fmt.Errorf("%w: %s must survive a round trip through encoding/json: %w", intent.ErrInvalid, what, errors.Unwrap(err))
+		}
+
 		err = j.useLog(ctx, name, func() (err error) {
 			text, err = j.run.Record(ctx, name, text)
 			return err
@@ -424,7 +432,7 @@ func Compute[T any](ctx context.Context, j *Job, name string, fn func(context.Co
 		}
 	}
 
-	result, err := decodeResult[T](what, text)
+	result, err := decodeComputed[T](what, text)
 	if err != nil {
 		return zero, err
 	}

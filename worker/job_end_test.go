@@ -1,6 +1,7 @@
 package worker_test
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -338,6 +339,61 @@ func TestComputeNameReused(t *testing.T) {
 			})
 			require.ErrorIs(t, err, intentlog.ErrActionReused)
 		}
+	})
+}
+
+// discounted runs a job that pays a computed price, and stops before the payment if pays is nil.
+func discounted[T any](t *testing.T, w *worker.Worker, price T, pays func(T) int) error {
+	return w.Job(t.Context(), "order", func(ctx context.Context, j *worker.Job) error {
+		price, err := worker.Compute(ctx, j, "price", func(context.Context) (T, error) { return price, nil })
+		if err != nil || pays == nil {
+			return cmp.Or(err, errInterrupted)
+		}
+		_, err = j.Do(ctx, "pay", pay(pays(price)))
+		return err
+	})
+}
+
+// withNet encodes a field that it can't decode.
+type withNet struct{ Total, Discount int }
+
+func (p withNet) MarshalJSON() ([]byte, error) {
+	return json.Marshal(map[string]int{"Total": p.Total, "Discount": p.Discount, "Net": p.Total - p.Discount})
+}
+
+func TestComputeAfterFieldIsRenamed(t *testing.T) {
+	type before struct{ Total, Discount int }
+	type renamed struct{ Total, Rebate int }
+	type mended struct {
+		Total, Tax int
+		Rebate     int `json:"Discount"`
+	}
+
+	synctest.Test(t, func(t *testing.T) {
+		service, _, w := jobWorld(t)
+		require.ErrorIs(t, discounted(t, w, before{10000, 1500}, nil), errInterrupted)
+
+		err := discounted(t, w, renamed{}, func(p renamed) int { return p.Total - p.Rebate })
+		require.ErrorContains(t, err, `"Discount"`)
+		require.False(t, intentlog.IsPermanent(err))
+		require.Zero(t, service.sent())
+
+		require.NoError(t, discounted(t, w, mended{}, func(p mended) int {
+			require.Equal(t, mended{Total: 10000, Rebate: 1500}, p)
+			return p.Total - p.Rebate
+		}))
+		require.Equal(t, 1, service.sent())
+	})
+}
+
+func TestComputeWithDerivedField(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, _, w := jobWorld(t)
+		require.ErrorIs(t, discounted(t, w, withNet{10000, 1500}, nil), errInterrupted)
+		require.NoError(t, discounted(t, w, withNet{}, func(p withNet) int {
+			require.Equal(t, withNet{10000, 1500}, p)
+			return 1
+		}))
 	})
 }
 
