@@ -3,6 +3,7 @@ package explain_test
 import (
 	"context"
 	"fmt"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -20,10 +21,11 @@ import (
 // The log stores an outage's page once, so the later steps must not pass it off as their own.
 func TestStepsShowErrorPageOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		page := strings.Repeat("Busy. ", 1000)
 		sent := 0
 		busy := func(context.Context, receipt.Request) (*receipt.Receipt, error) {
 			sent++
-			return nil, &receipt.ResponseError{Response: receipt.Response{StatusCode: 429, Body: fmt.Append(nil, "page ", sent)}, Err: receipt.ErrUnprocessed}
+			return nil, &receipt.ResponseError{Response: receipt.Response{StatusCode: 429, Body: fmt.Append(nil, page, sent)}, Err: receipt.ErrUnprocessed}
 		}
 		log := memstore.New(nil)
 		w, err := worker.Open(t.Context(), log, &worker.Options{Targets: intentlog.Targets{"bank": {Send: busy, MaxSends: 1}}})
@@ -43,6 +45,6 @@ func TestStepsShowErrorPageOnce(t *testing.T) {
 				bodies = append(bodies, string(step.Response.Body))
 			}
 		}
-		require.Equal(t, []string{"page 1", "", ""}, bodies)
+		require.Equal(t, []string{page + "1", "", ""}, bodies)
 	})
 }

@@ -1,6 +1,10 @@
 package history
 
-import "github.com/intentlog/intentlog/receipt"
+import (
+	"encoding/base64"
+
+	"github.com/intentlog/intentlog/receipt"
+)
 
 // During an outage, every retry gets the same error page, apart from a time or a request ID in it.
 // This file stores that page once, and lets it stand in for the later ones.
@@ -11,12 +15,16 @@ type keptResponse struct {
 	ResponseDoc
 }
 
-// OmitRepeatedBody removes the body from a new hold of the action, if the last response that was
+// OmitRepeatedBody removes a long body from a new hold of the action, if the last response that was
 // recorded whole has the same status, type and reason.
+//
+// A short body is usually the service's own, and the same status may have another cause by now, as
+// when a rate limit gives way to an exhausted quota. For that reason it doesn't stand in for a long
+// one either.
 func (a *Action) OmitRepeatedBody(h *Hold) {
 	kept := a.kept
 	isAlike := h.Reason == kept.reason && h.Code == kept.Code && h.Indirect == kept.Indirect && h.Header["Content-Type"] == kept.Header["Content-Type"]
-	if !isAlike || !h.hasBody() || !kept.hasBody() {
+	if !isAlike || !h.isLong() || !kept.isLong() {
 		return
 	}
 
@@ -40,3 +48,8 @@ func (a *Action) noteResponse(h *Hold) {
 }
 
 func (doc ResponseDoc) hasBody() bool { return doc.Body != "" || doc.Base64 != "" }
+
+func (doc ResponseDoc) isLong() bool {
+	const maxShort = 1 << 10
+	return len(doc.Body)+base64.StdEncoding.DecodedLen(len(doc.Base64)) > maxShort
+}

@@ -128,3 +128,18 @@ func TestErrorPageIsStoredOnce(t *testing.T) {
 		require.Contains(t, string(heldBy(t, err).Response.Body), fmt.Sprintf(" ray %d.", g.requests.Load()))
 	})
 }
+
+func TestShortErrorIsStoredEachTime(t *testing.T) {
+	Run(t, "another cause", func(t *testing.T, api API) {
+		s := &service{write: reply{status: http.StatusTooManyRequests, body: `{"code":"rate_limit_exceeded"}`}}
+		p := api.Open(t, memstore.New(nil), s.target(receipt.Contract{}))
+		_, _ = p.Do(job, name, order)
+		before := s.writes.Load()
+
+		s.write.body = `{"code":"insufficient_quota"}`
+		p.recoverFor(10 * time.Minute)
+		require.Greater(t, s.writes.Load(), before)
+		_, err := p.Receipt(job, name)
+		require.Equal(t, s.write.body, string(heldBy(t, err).Response.Body))
+	})
+}
