@@ -26,7 +26,8 @@ import (
 //
 // An SDK's requests that get or list queues and their attributes have no effect and are not
 // recorded. ReceiveMessage and DeleteMessage do have an effect, so consume messages with a separate
-// client. A batch that partly fails is held for manual review.
+// client. A batch that partly fails is held for manual review, and so is a request to a queue that
+// you may not use, or whose encryption key is unavailable.
 //
 // Source: https://docs.aws.amazon.com/AWSSimpleQueueService/latest/APIReference/.
 //
@@ -60,9 +61,9 @@ var sqsErrors = errorCodes{
 		"QueueNameExists", "ReceiptHandleIsInvalid", "ResourceNotFound", "TooManyEntriesInBatchRequest", "UnsupportedOperation",
 	},
 	throttled: []string{"KmsThrottled", "KMS.Throttling", "OverLimit", "QueueDeletedRecently"},
-	auth:      []string{"KmsAccessDenied", "KmsDisabled", "KmsInvalidKeyUsage", "KmsInvalidState", "KmsNotFound", "KmsOptInRequired"},
+	auth:      []string{"KmsOptInRequired"}, // The other errors of KMS are about one queue's key.
 
-	authMessages: []string{"you do not have access"},
+	accessMessages: []string{"you do not have access", "Access to the resource", " on resource: "},
 }
 
 func checkSQS(r receipt.Request) error {
@@ -126,8 +127,8 @@ func SQSFIFO() receipt.Contract {
 //
 // A receipt means that SES has accepted the email, not that it was delivered. While sending is
 // paused or the account is suspended, emails stay unsent and recovery keeps retrying them; set
-// Intent.Expires on those that must not be sent late. An email from or to an unverified address is
-// held for manual review, and so is a SendBulkEmail request with a failed entry.
+// Intent.Expires on those that must not be sent late. An email with an unverified address or MAIL
+// FROM domain is held for manual review, and so is a SendBulkEmail request with a failed entry.
 //
 // Source: https://docs.aws.amazon.com/ses/latest/APIReference-V2/API_SendEmail.html.
 //
@@ -151,7 +152,7 @@ func SES() receipt.Contract {
 var sesErrors = errorCodes{
 	final:     []string{"AlreadyExists", "BadRequest", "MessageRejected", "NotFound", "Validation"},
 	throttled: []string{"LimitExceeded", "SendingPaused"},
-	auth:      []string{"AccountSuspended", "MailFromDomainNotVerified"},
+	auth:      []string{"AccountSuspended"},
 }
 
 var sesPausedMessages = []string{"Sending paused", "Sending suspended", "sending is disabled"}

@@ -16,8 +16,8 @@ import (
 // requests, such as those for broadcasts, are not deduplicated.
 //
 // A receipt means that Resend has accepted the email, not that it was delivered. While the API key
-// is invalid or the sending domain is not verified, emails stay unsent and recovery keeps retrying
-// them. A batch that partly fails is held for manual review.
+// is invalid, emails stay unsent and recovery keeps retrying them. An email from a domain that is
+// not verified is held for manual review, and so is a batch that partly fails.
 //
 // Sources: https://resend.com/docs/dashboard/emails/idempotency-keys,
 // https://resend.com/docs/api-reference/errors and https://github.com/resend/resend-openapi.
@@ -43,7 +43,9 @@ var resendErrors = errorCodes{
 		"invalid_region", "method_not_allowed", "missing_required_field", "missing_required_parameter", "not_found", "validation_error",
 	},
 	auth:         []string{"invalid_api_key"},
-	authMessages: []string{"API key is invalid", "domain is not verified", "with your API key"},
+	authMessages: []string{"API key is invalid", "with your API key"},
+
+	accessMessages: []string{"domain is not verified"},
 }
 
 // resendBody contains the fields that Resend's responses have in common.
@@ -74,9 +76,9 @@ func parseResendResponse(_ receipt.Request, resp receipt.Response) (*receipt.Rec
 		return nil, outcomef(receipt.ErrConflict, "%s", body.Name)
 	case body.Name == "concurrent_idempotent_requests":
 		return nil, outcomef(receipt.ErrInFlight, "%s", body.Name)
-	case body.Name == "validation_error" && resp.StatusCode == http.StatusForbidden:
-		// With this status, the error is about the account, such as a domain that is not verified.
-		return nil, unprocessed(receipt.ReasonAuth, body.Message)
+	case body.Name == "validation_error" && resp.StatusCode == http.StatusForbidden && !containsAny(body.Message, resendErrors.authMessages):
+		// With this status, the error is about what the account may do with one sender or recipient.
+		return nil, unclear("%s", body.Message)
 	}
 	return nil, resendErrors.judge(resp, body.Name)
 }

@@ -14,7 +14,8 @@ import (
 // The effect of a request is its cost, together with the response that your program acts on. For a
 // batch or a background response, the effect is that the work has started. Common validation errors
 // reject the action. While the account is over its quota or billing limit, or the key lacks a
-// permission, recovery keeps retrying.
+// permission, recovery keeps retrying. A request for a model to which the project has no access, or
+// that needs a verified organization, is held for manual review.
 //
 // A stream has taken effect only if it includes its final event, such as [DONE] or
 // response.completed, and no error. If a response has failed, the outcome is unknown.
@@ -49,7 +50,9 @@ var openAIErrors = errorCodes{
 		"integer_above_max_value", "integer_below_min_value", "decimal_above_max_value", "decimal_below_min_value",
 	},
 	throttled:    []string{"billing_hard_limit_reached", "insufficient_quota"},
-	authMessages: []string{"does not have access to model", "insufficient permissions"},
+	authMessages: []string{"insufficient permissions"},
+
+	accessMessages: []string{"does not have access to model", "organization must be verified"},
 }
 
 // openAIStreamEnds lists the final events of OpenAI's streams. HTTP.StreamEnd can name only one.

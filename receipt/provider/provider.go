@@ -107,14 +107,18 @@ func checkKeyLength(r receipt.Request, limit int) error {
 // Contracts list codes, not whole statuses, because services use the same status for an invalid
 // request and for a paused account. Rejecting on the status would discard the entire backlog while
 // the account is paused, and the same goes for any code that the service adds later.
+//
+// An error about the access to one resource, such as a channel, a queue or a sender's domain, needs
+// a review. The request may still be wanted, so it isn't rejected. But it must not wait for
+// credentials either, which would open the circuit breaker for the requests that are healthy.
 type errorCodes struct {
 	final       []string // the request itself is at fault
 	alreadyDone []string // another request has already had the effect
 	throttled   []string // the service may accept the same request later
-	auth        []string // the credentials or the account need attention
+	auth        []string // the key itself or the whole account needs attention
 
-	// authMessages identify the errors that have a final code, but may be about the credentials.
-	authMessages []string
+	authMessages   []string // identify the errors that have a final code, but are about the key
+	accessMessages []string // identify the errors about the access to one resource
 }
 
 // judge returns what an error response with the given code proves. It returns nil if the code
@@ -126,7 +130,7 @@ func (c errorCodes) judge(resp receipt.Response, code string) error {
 		text += ": " + message
 	}
 
-	switch {
+	switch isFinal := slices.Contains(c.final, code); {
 	case isSuccess(resp):
 		return nil
 	case slices.Contains(c.throttled, code):
@@ -135,12 +139,16 @@ func (c errorCodes) judge(resp receipt.Response, code string) error {
 		return unprocessed(receipt.ReasonAuth, text)
 	case slices.Contains(c.alreadyDone, code):
 		return outcomef(receipt.ErrConflict, "%s", text)
-	case !slices.Contains(c.final, code) || resp.StatusCode/100 != 4:
+	case resp.StatusCode/100 != 4:
 		return nil
-	case containsAny(message, c.authMessages):
+	case isFinal && containsAny(message, c.authMessages):
 		return unprocessed(receipt.ReasonAuth, text)
+	case containsAny(message, c.accessMessages):
+		return unclear("%s", text)
+	case isFinal:
+		return outcomef(receipt.ErrRejected, "%s", text)
 	}
-	return outcomef(receipt.ErrRejected, "%s", text)
+	return nil
 }
 
 // errUnjudgedReport is the error for a report about a request whose objects the contract doesn't
@@ -169,7 +177,8 @@ func unprocessed(reason receipt.Reason, text string) error {
 	return outcomef(errors.Join(receipt.ErrUnprocessed, reason), "%s", text)
 }
 
-// unclear returns the error for a failure that may have had some or all of its effect.
+// unclear returns the error for a failure that needs a review, for example because it may have had
+// some of its effect.
 func unclear(format string, args ...any) error {
 	return outcomef(receipt.ReasonUnclearRefusal, format, args...)
 }

@@ -18,8 +18,8 @@ import (
 // it is not recorded.
 //
 // Slack reports errors in the body, with the status 200. The common errors of the messaging methods
-// reject the action, and errors that the contract doesn't know need manual review. The receipt's
-// Reference is the message's ts.
+// reject the action, and recovery keeps retrying after an error about the token. Other errors, such
+// as no_permission, need manual review. The receipt's Reference is the message's ts.
 //
 // The lookup finds a message from chat.postMessage among the latest 1,000 in its channel, or the
 // first 1,000 in its thread. The request must name the channel by its ID, and one of the values in
@@ -78,8 +78,7 @@ var slackErrors = errorCodes{
 	// The last two are returned while a workspace is being migrated.
 	throttled: []string{"ratelimited", "rate_limited", "team_added_to_org", "org_login_required"},
 	auth: []string{
-		"invalid_auth", "not_authed", "account_inactive", "token_expired", "token_revoked", "missing_scope",
-		"not_allowed_token_type", "team_access_not_granted", "ekm_access_denied", "no_permission",
+		"invalid_auth", "not_authed", "account_inactive", "token_expired", "token_revoked", "missing_scope", "not_allowed_token_type",
 	},
 }
 
@@ -102,7 +101,8 @@ func slackError(body []byte) error {
 	case slices.Contains(slackErrors.final, code):
 		return outcomef(receipt.ErrRejected, "%s", code)
 	default:
-		// Some codes, such as failed_for_some_users, are returned after a partial effect.
+		// Some codes, such as failed_for_some_users, are returned after a partial effect. Others,
+		// such as no_permission, are about the access to one channel or workspace.
 		return unclear("%s", code)
 	}
 }
@@ -199,7 +199,7 @@ func getSlack(ctx context.Context, r receipt.Request, path string, v any) error 
 	}
 
 	switch err := slackError(body); {
-	case errors.Is(err, receipt.ErrRejected), field(body, "error") == "missing_scope":
+	case errors.Is(err, receipt.ErrRejected), errors.Is(err, receipt.ReasonUnclearRefusal), field(body, "error") == "missing_scope":
 		// Slack has refused the lookup, which says nothing about the action.
 		return outcomef(receipt.ReasonNoLookup, "%s", field(body, "error"))
 	case err != nil:

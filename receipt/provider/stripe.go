@@ -31,7 +31,8 @@ import (
 // begins with req_, which a fake in a test must imitate.
 //
 // A 402 rejects the action, as do common validation errors. Trying to capture or confirm a payment
-// that has already succeeded, or to refund one that is already refunded, is a conflict.
+// that has already succeeded, or to refund one that is already refunded, is a conflict. A request
+// that names a live object with a test key is held for manual review.
 //
 // # Pending payments
 //
@@ -160,8 +161,8 @@ var stripeErrors = errorCodes{
 	},
 	alreadyDone: []string{"charge_already_captured", "charge_already_refunded", "token_already_used"},
 
-	// Stripe keeps the keys of test mode apart, so the live key's request isn't answered with this.
-	authMessages: []string{"but a test mode key was used"},
+	// Stripe keeps the keys of test mode apart, so a retry with the live key isn't answered with this.
+	accessMessages: []string{"but a test mode key was used"},
 }
 
 func parseStripeResponse(r receipt.Request, resp receipt.Response) (*receipt.Receipt, error) {
