@@ -101,7 +101,8 @@ func (w *Worker) RunOnce(ctx context.Context, jobs ...string) ([]Action, error) 
 
 // Unfinished returns the sorted IDs of the jobs whose function needs to run again. [Worker.Run]
 // can't resume them, because only your program knows the function, so call [Worker.Job] for each of
-// them, at startup and at intervals.
+// them, at startup and at intervals. The list covers the whole log, so if there are several kinds of
+// job, choose the function by the job's ID, and skip the jobs of other programs.
 //
 // Jobs that have an open action, and jobs that a running worker has claimed, are omitted. The job
 // of a process that has died is listed after Options.TakeoverAfter at the latest, but on Fluss that

@@ -28,8 +28,8 @@ type Options struct {
 	// Targets lists the services that intents can name.
 	Targets intentlog.Targets
 	// FindTarget looks up a target that isn't in Targets, such as a tenant's account in your
-	// database. It should return [intentlog.ErrUnknownTarget] if there is no such target. Its
-	// context ends after 10 seconds.
+	// database. It must return [intentlog.ErrUnknownTarget] for any other name, or the worker takes
+	// over the requests of other programs that share the log. Its context ends after 10 seconds.
 	//
 	// The log records only the target's name, never its URL, so a Base may contain a secret path.
 	FindTarget func(ctx context.Context, target string) (intentlog.Target, error)
@@ -61,8 +61,9 @@ type Options struct {
 	// one needs a fixed WorkerID.
 	TakeoverAfter time.Duration
 	// Retention is how long the log keeps a job after it has ended. Defaults to zero, which keeps
-	// all jobs. Open jobs are never deleted. Any other value must be at least 61 seconds, for the
-	// reason given at [Worker.DeleteJobs].
+	// all jobs. It applies to every job in the log, also to those of other workers and targets. Open
+	// jobs are never deleted. Any other value must be at least 61 seconds, for the reason given at
+	// [Worker.DeleteJobs].
 	//
 	// Once a job is deleted, a call with its ID starts a new job with new effects. So choose a
 	// value at least a minute longer than the time in which your queue can redeliver a message, and

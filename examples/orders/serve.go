@@ -76,7 +76,7 @@ func serve(ctx context.Context, c config, stdout io.Writer) error {
 	defer log.Close()
 
 	w, err := worker.Open(ctx, log, &worker.Options{
-		Targets: targets(c), TakeoverAfter: c.TakeoverAfter, Retention: 30 * 24 * time.Hour, Logger: logger,
+		Targets: targets(c), TakeoverAfter: c.TakeoverAfter, Logger: logger,
 		// Alert an operator here. If they confirm or reject a charge in the console or
 		// with intentctl, handleOutcome receives that outcome like any other.
 		OnHold: func(ctx context.Context, holds []intentlog.Hold) {

@@ -152,6 +152,8 @@ func (s *service) create(ctx context.Context, p payout) error {
 func setStatus(ctx context.Context, tx *sql.Tx, o store.Outcome) error {
 	var status, note string
 	switch {
+	case o.Name != action: // The log may have other requests too.
+		return nil
 	case o.State == store.OutcomeConfirmed:
 		status = "paid"
 		note = o.Receipt.Reference

@@ -105,9 +105,8 @@ func work(ctx context.Context, pool *pgxpool.Pool) error {
 	defer log.Close()
 
 	intents, err := worker.Open(ctx, log, &worker.Options{
-		Targets:   targets(os.Getenv("PAYMENTS_URL"), os.Getenv("PAYMENTS_KEY"), os.Getenv("MAIL_URL")),
-		Retention: 30 * 24 * time.Hour, // longer than River keeps a job that someone could retry
-		Logger:    slog.Default(),
+		Targets: targets(os.Getenv("PAYMENTS_URL"), os.Getenv("PAYMENTS_KEY"), os.Getenv("MAIL_URL")),
+		Logger:  slog.Default(),
 		// A snoozing job looks healthy in River, so alert an operator here: see examples/alert.
 		// Alert on "checkout failed" too, because a rejection isn't a hold.
 		OnHold: func(ctx context.Context, holds []intentlog.Hold) {

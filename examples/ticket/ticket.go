@@ -15,6 +15,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
+	"strings"
 	"time"
 
 	"github.com/intentlog/intentlog"
@@ -54,10 +55,20 @@ func Open(ctx context.Context, log store.WorkerStore, desk intentlog.Target) (*w
 	})
 }
 
-// Work processes one ticket. Call it again after a crash, or after an error that isn't permanent:
-// the function runs from the top, and the steps that already finished return their recorded
-// results.
+// prefix begins the ID of each ticket, and sets its job apart from the others in the log.
+const prefix = "ticket-"
+
+// Work processes one ticket, such as ticket-1042. Call it again after a crash, or after an error
+// that isn't permanent: the function runs from the top, and the steps that already finished return
+// their recorded results.
+//
+// [Resume] has only the job's ID. So if you derive that with [intent.ID], let the function load the
+// ticket by the job's ID, and not by the original text.
 func Work(ctx context.Context, w *worker.Worker, desk intentlog.Target, ticket string) error {
+	if !strings.HasPrefix(ticket, prefix) {
+		return fmt.Errorf("%w: a ticket's ID must begin with %q, or Resume would skip it", intent.ErrInvalid, prefix)
+	}
+
 	return w.Job(ctx, ticket, func(ctx context.Context, j *worker.Job) error {
 		outcome, err := worker.Compute(ctx, j, "classify", func(ctx context.Context) (string, error) {
 			return classify(ctx, desk, ticket)
@@ -77,14 +88,17 @@ func Work(ctx context.Context, w *worker.Worker, desk intentlog.Target, ticket s
 // error.
 func Resume(ctx context.Context, w *worker.Worker, desk intentlog.Target) {
 	for ctx.Err() == nil {
-		tickets, err := w.Unfinished(ctx)
+		jobs, err := w.Unfinished(ctx)
 		if err != nil { // The list may still contain some tickets.
 			slog.ErrorContext(ctx, "unfinished tickets not listed", "error", err)
 		}
 
-		for _, ticket := range tickets {
-			if err := Work(ctx, w, desk, ticket); err != nil {
-				slog.ErrorContext(ctx, "ticket failed", "ticket", ticket, "error", err)
+		for _, job := range jobs {
+			if !strings.HasPrefix(job, prefix) {
+				continue // Work would end another function's job, whose remaining steps would be lost.
+			}
+			if err := Work(ctx, w, desk, job); err != nil {
+				slog.ErrorContext(ctx, "ticket failed", "ticket", job, "error", err)
 			}
 		}
 

@@ -2,6 +2,7 @@ package ticket_test
 
 import (
 	"context"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"sync/atomic"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/intentlog/intentlog/examples/ticket"
 	"github.com/intentlog/intentlog/store/memstore"
+	"github.com/intentlog/intentlog/worker"
 )
 
 // handlerTransport answers requests without a network, which synctest requires.
@@ -48,8 +50,16 @@ func TestResume(t *testing.T) {
 		time.Sleep(time.Hour + time.Second)
 		require.ErrorContains(t, ticket.Work(ctx, w, desk, "ticket-1042"), "503")
 
+		// Another function's job is unfinished too.
+		require.Error(t, w.Job(ctx, "order-1", func(context.Context, *worker.Job) error { return io.ErrUnexpectedEOF }))
+
 		time.Sleep(time.Minute)
 		_, err = w.Receipt(ctx, "ticket-1042", "followup")
 		require.NoError(t, err)
+		require.EqualValues(t, 3, requests.Load())
+
+		unfinished, err := w.Unfinished(ctx)
+		require.NoError(t, err)
+		require.Equal(t, []string{"order-1"}, unfinished)
 	})
 }

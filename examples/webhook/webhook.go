@@ -7,10 +7,13 @@
 //	err = webhook.Publish(ctx, tx, "evt_1729", body, subscriberIDs)
 //
 // A 2xx is a success, and a 3xx or a 410 ends the delivery. After any other response, or none, the
-// event is resent up to ten times over a day; a 429 doesn't count toward those. Events can arrive
-// out of order or more than once, so subscribers should ignore a webhook-id that they have already
-// processed. To disable subscribers that keep failing, count their outcomes in the store's
+// event is resent up to nine times within 12 hours; a 429 doesn't count toward those. Events can
+// arrive out of order or more than once, so subscribers should ignore a webhook-id that they have
+// already processed. To disable subscribers that keep failing, count their outcomes in the store's
 // OnOutcome.
+//
+// The log may have other requests too, such as payments. So the worker takes only the targets that
+// begin with "webhook/", and sets no Retention, which would apply to every job in the log.
 //
 // If a subscriber keeps giving no response, a 429 or a status above 500, its circuit breaker opens,
 // and its new events wait until a request gets through. That can take an hour after a long outage,
@@ -35,6 +38,7 @@ import (
 	"net/netip"
 	"slices"
 	"strconv"
+	"strings"
 	"syscall"
 	"time"
 
@@ -70,14 +74,17 @@ func Publish(ctx context.Context, tx *sql.Tx, eventID string, body json.RawMessa
 	return nil
 }
 
+// targetPrefix begins the name of each subscriber's target.
+const targetPrefix = "webhook/"
+
 // delivery gives each event and subscriber its own job, because the actions of a job wait for each
 // other.
 func delivery(eventID string, body json.RawMessage, subscriberID string) (job, name string, in intent.Intent) {
 	// The header is recorded with the body, so every resend has the same ID.
-	in = intent.POST(subscriberID, "", body).WithHeader(standardwebhooks.HeaderWebhookID, eventID)
-	// AtLeastOnce resends for 24 hours after the first attempt, which an outage can delay. Without
-	// an expiry, whatever is left would wait for an operator.
-	in.Expires = time.Now().Add(48 * time.Hour)
+	in = intent.POST(targetPrefix+subscriberID, "", body).WithHeader(standardwebhooks.HeaderWebhookID, eventID)
+	// The delivery must expire before AtLeastOnce runs out of resends, which takes a day. Otherwise
+	// each event for a dead subscriber would ask for a review.
+	in.Expires = time.Now().Add(12 * time.Hour)
 	return eventID + "/" + subscriberID, "deliver", in
 }
 
@@ -91,7 +98,7 @@ func Options(find func(ctx context.Context, id string) (Subscriber, error), tran
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}
 	send := func(ctx context.Context, r receipt.Request) (*receipt.Receipt, error) {
-		s, err := find(ctx, r.Intent.Target)
+		s, err := find(ctx, strings.TrimPrefix(r.Intent.Target, targetPrefix))
 		switch {
 		case errors.Is(err, sql.ErrNoRows):
 			return nil, fmt.Errorf("%w: the subscriber was deleted", receipt.ErrRejected)
@@ -102,11 +109,13 @@ func Options(find func(ctx context.Context, id string) (Subscriber, error), tran
 	}
 
 	return &worker.Options{
-		Retention: 7 * 24 * time.Hour, // Until then, publishing an event again doesn't send it again.
-		Logger:    slog.Default(),
+		Logger: slog.Default(),
 		// Each subscriber is a target, so that it has its own circuit breaker and its own
 		// Retry-After.
-		FindTarget: func(context.Context, string) (intentlog.Target, error) {
+		FindTarget: func(_ context.Context, name string) (intentlog.Target, error) {
+			if !strings.HasPrefix(name, targetPrefix) {
+				return intentlog.Target{}, fmt.Errorf("%w: %q", intentlog.ErrUnknownTarget, name)
+			}
 			return intentlog.Target{Send: send, InDoubt: intentlog.AtLeastOnce}, nil
 		},
 	}

@@ -12,6 +12,7 @@ import (
 	"net/http"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -20,7 +21,10 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/intentlog/intentlog"
+	"github.com/intentlog/intentlog/intent"
 	_ "github.com/intentlog/intentlog/internal/test/quiet"
+	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store/memstore"
 	"github.com/intentlog/intentlog/worker"
 )
@@ -70,6 +74,7 @@ type world struct {
 
 	*worker.Worker
 	t       *testing.T
+	log     *memstore.Store
 	stopRun func()
 
 	mu        sync.Mutex
@@ -80,7 +85,7 @@ type world struct {
 func simulate(t *testing.T, test func(*testing.T, *world)) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		w := &world{t: t, endpoints: map[string]*endpoint{}, published: map[string]time.Time{}}
+		w := &world{t: t, log: memstore.New(nil), endpoints: map[string]*endpoint{}, published: map[string]time.Time{}}
 		opts := Options(func(_ context.Context, id string) (Subscriber, error) {
 			e := w.get(id)
 			return e.Subscriber, e.findErr
@@ -88,7 +93,7 @@ func simulate(t *testing.T, test func(*testing.T, *world)) {
 		opts.Logger = nil
 
 		var err error
-		w.Worker, err = worker.Open(t.Context(), memstore.New(nil), opts)
+		w.Worker, err = worker.Open(t.Context(), w.log, opts)
 		require.NoError(t, err)
 		defer w.Close()
 
@@ -150,6 +155,9 @@ func (w *world) change(id string, f func(*endpoint)) {
 func (w *world) get(id string) endpoint {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	if w.endpoints[id] == nil {
+		return endpoint{findErr: sql.ErrNoRows}
+	}
 	return *w.endpoints[id]
 }
 
@@ -218,18 +226,18 @@ func TestStatusesThatOpenBreaker(t *testing.T) {
 	}
 }
 
-// The breaker delays some first attempts by hours, so their last resend comes on the second day.
-func TestDayOf503(t *testing.T) {
+// The breaker delays some first attempts by hours, and they still get a resend before they expire.
+func TestHoursOf503(t *testing.T) {
 	simulate(t, func(t *testing.T, w *world) {
 		w.subscribe("ada", 503)
 		for range 100 {
 			w.publish("ada")
 			time.Sleep(time.Minute)
 		}
-		time.Sleep(21 * time.Hour)
+		time.Sleep(8 * time.Hour)
 
 		w.subscribe("ada", 200)
-		time.Sleep(13 * time.Hour)
+		time.Sleep(4 * time.Hour)
 		require.Len(t, w.get("ada").delays, 100)
 	})
 }
@@ -326,7 +334,7 @@ func TestHugeResponse(t *testing.T) {
 
 func TestNothingWaitsForAnOperator(t *testing.T) {
 	simulate(t, func(t *testing.T, w *world) {
-		requests := map[int]int{302: 1, 307: 1, 410: 1, 400: 11, 401: 11, 403: 11, 404: 11, 502: 11, hang: 11, refuseConnection: 11}
+		requests := map[int]int{302: 1, 307: 1, 410: 1, 400: 10, 401: 10, 403: 10, 404: 10, 502: 10, hang: 10, refuseConnection: 10}
 		faults := map[string]func(*endpoint){
 			"deleted":    func(e *endpoint) { e.findErr = sql.ErrNoRows },
 			"malformed":  func(e *endpoint) { e.URL = "https://[" },
@@ -359,24 +367,54 @@ func TestNothingWaitsForAnOperator(t *testing.T) {
 			time.Sleep(promptly)
 		}
 
-		time.Sleep(49 * time.Hour)
-		holds, err := w.Holds(t.Context())
-		require.NoError(t, err)
-		require.Empty(t, holds)
+		for range 26 * 2 {
+			time.Sleep(30 * time.Minute)
+			holds, err := w.Holds(t.Context())
+			require.NoError(t, err)
+			for _, h := range holds {
+				require.True(t, h.AutoResolves, h)
+			}
+		}
 		require.Zero(t, openJobs(t, w.Worker))
 		w.requirePrompt("healthy", 1, promptly)
 		for status, want := range requests {
 			assert.Equal(t, want, w.get(fmt.Sprint(status)).requests, "status %d", status)
 		}
+	})
+}
 
-		w.stopRun() // Simulating a week of polls would be slow.
-		time.Sleep(7 * 24 * time.Hour)
+// A shop charges through the same log, with a worker of its own.
+func TestBesidePayments(t *testing.T) {
+	simulate(t, func(t *testing.T, w *world) {
+		const orders = 60
+		var charges atomic.Int32
+		payments := intentlog.Target{Send: func(context.Context, receipt.Request) (*receipt.Receipt, error) {
+			charges.Add(1)
+			return nil, nil
+		}}
+		shop, err := worker.Open(t.Context(), w.log.Reopen(), &worker.Options{WorkerID: "shop", Targets: intentlog.Targets{"payments": payments}})
+		require.NoError(t, err)
+		defer shop.Close()
+
+		charge := intent.POST("payments", "/charges", map[string]int{"amount": 1799})
+		for i := range orders {
+			require.NoError(t, shop.Enqueue(t.Context(), fmt.Sprint("order-", i), "charge", charge))
+		}
+		time.Sleep(2 * time.Second) // The webhooks' worker gets to them first.
+		running, stop := context.WithTimeout(t.Context(), 10*time.Minute)
+		defer stop()
+		_ = shop.Run(running)
+		require.EqualValues(t, orders, charges.Load())
+
+		w.stopRun() // Simulating a month of polls would be slow.
+		time.Sleep(30 * 24 * time.Hour)
 		go w.Run(t.Context())
 		time.Sleep(2 * time.Hour)
-		for _, id := range all {
-			actions, _ := w.Actions(t.Context(), "evt_0/"+id)
-			require.Empty(t, actions, "the job has outlived the retention")
+		for i := range orders {
+			_, err := shop.Do(t.Context(), fmt.Sprint("order-", i), "charge", charge)
+			require.NoError(t, err)
 		}
+		require.EqualValues(t, orders, charges.Load())
 	})
 }
 
