@@ -98,6 +98,11 @@ type Step struct {
 	Wait     time.Duration // until the next check
 	Resolve  string        // how InDoubt resolves the hold immediately: history.Retry, history.GiveUp or ""
 	Paused   bool          // a request would be safe, but the service has asked to wait until the next check
+
+	// LeftSandbox reports, for Hold, that the cause is [ErrLeftSandbox].
+	LeftSandbox bool
+	// Unjudged is, for Hold, the digest of the report that [UnjudgedReport] was given.
+	Unjudged string
 }
 
 // HasReceipt reports whether the step records that the service has accepted or performed a request.

@@ -2,6 +2,7 @@ package decide
 
 import (
 	"cmp"
+	"errors"
 	"net/http"
 	"time"
 
@@ -12,6 +13,10 @@ import (
 
 // This file describes holds: which reason they show, who can resolve them, and when they are
 // checked.
+
+// ErrLeftSandbox is the NoTarget of a request that was recorded for a test environment, if its
+// target may be the live service by now.
+var ErrLeftSandbox = errors.New("the request was recorded for a sandbox")
 
 // whyUnsafe returns the reason to show if nothing makes a retry safe.
 func (f Facts) whyUnsafe() receipt.Reason {
@@ -74,6 +79,7 @@ func (f Facts) hold(reason receipt.Reason) Step {
 	switch found := f.lookupMessage(reason); {
 	case reason == receipt.ReasonUnknownTarget && f.NoTarget != nil:
 		step.Message = ErrorText(f.NoTarget, "")
+		step.LeftSandbox = errors.Is(f.NoTarget, ErrLeftSandbox)
 	case found != "" && (!reasons[reason].refusal || f.Lookup.Is(Conflict) || f.Lookup.isUnclear()): // A refusal's own message is more useful.
 		step.From = history.FromLookup
 		step.Message = found
@@ -96,7 +102,7 @@ func (f Facts) hold(reason receipt.Reason) Step {
 	const maxHolds = 20
 	isAboutCheck := step.From == history.FromLookup || ready.IsFailure(reason, step.Message)
 	isNews := isAboutCheck && step.Message != "" && a.Holds < maxHolds && !sameKind(a.Hold.Message, step.Message)
-	step.Recorded = f.heldFor(reason) && a.Hold.Manual == step.Manual && !isNews
+	step.Recorded = f.heldFor(reason) && a.Hold.Manual == step.Manual && !isNews && (a.Hold.LeftSandbox || !step.LeftSandbox)
 	return step
 }
 

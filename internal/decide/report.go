@@ -5,9 +5,14 @@ import (
 	"slices"
 
 	"github.com/intentlog/intentlog"
+	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/history"
+	"github.com/intentlog/intentlog/internal/httpbody"
+	"github.com/intentlog/intentlog/internal/ids"
 	"github.com/intentlog/intentlog/receipt"
 )
+
+var errReportOfUnsent = fmt.Errorf("%w: no request of the action was sent, so the report must be about another action", intentlog.ErrContradicted)
 
 // Report returns the step that records a webhook. Webhooks may arrive twice, late, out of order, or
 // before the response.
@@ -19,7 +24,7 @@ func Report(f Facts, report *Result) (Step, error) {
 	case report.Receipt == nil:
 		return Step{}, fmt.Errorf("the report doesn't show whether the object is done, pending or failed: %w", report.Err)
 	case !f.MayHaveArrived():
-		return Step{}, fmt.Errorf("%w: no request of the action was sent, so the report must be about another action", intentlog.ErrContradicted)
+		return Step{}, errReportOfUnsent
 	}
 
 	// Nothing shows which request a report is about.
@@ -40,6 +45,39 @@ func Report(f Facts, report *Result) (Step, error) {
 		return Step{Verb: Done}, nil
 	}
 	return f.addFailures(step), nil
+}
+
+// UnjudgedReport returns the step for a report about an erased action, if the contract can't judge
+// it without the request.
+//
+// A report that names one of the action's objects is usually a repeat. But it may also say that a
+// refund has failed, so it isn't ignored. Any other may be a second charge or a late success.
+func UnjudgedReport(f Facts, c receipt.Contract, object []byte) (Step, error) {
+	a := f.Action
+	digest := intent.Digest(object)
+	isKnown := func(value string) bool {
+		return value != "" && (a.Knows(value) || value == a.Hold.Reference || value == a.OperatorReference)
+	}
+
+	switch {
+	case !f.MayHaveArrived():
+		return Step{}, errReportOfUnsent
+	case slices.Contains(a.UnjudgedReports, digest):
+		return Step{Verb: Done}, nil
+	case httpbody.AnyValue(object, isKnown):
+		err := fmt.Errorf("the report names an object of the action, which is %s, but can't be judged because the request is erased; "+
+			"acknowledge it, and handle a return or any other change in your own code", a.Status)
+		return Step{}, Mark(err, intent.ErrInvalid)
+	}
+
+	// Erasure keeps references too, and the operator needs this one to find the object.
+	named := &receipt.Receipt{Reference: httpbody.Field(object, c.Reference)}
+	if ids.IsZeroReference(named.Reference) || history.CheckReference(named.Reference) != nil {
+		named.Reference = ""
+	}
+	step := f.contradiction(&Result{Receipt: named}, history.FromReport, "")
+	step.Unjudged = digest
+	return step, nil
 }
 
 // reportedUnclear decides on a report of a state that only an operator can judge. Like a poll, it

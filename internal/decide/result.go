@@ -46,6 +46,10 @@ type Result struct {
 	Reason  receipt.Reason   // why the outcome is still open, if it is
 	Err     error            // nil only for Confirmed
 
+	// Unredacted is the response in Receipt as it came, if a credential was overwritten there. It
+	// must not be recorded. See [Result.ForCaller].
+	Unredacted *receipt.Response
+
 	Response   receipt.Response // the service's response; zero if there was none
 	RetryAfter time.Duration    // the pause that the service asked for
 	Stored     bool             // for Rejected: the service stores this response under the key, if it replays any
@@ -85,6 +89,16 @@ func (r *Result) Brief() *Result {
 		brief.Err = Mark(brief.Err, receipt.ReasonNoLookup)
 	}
 	return &brief
+}
+
+// ForCaller returns a copy of the receipt for the call that has received it. A success may repeat a
+// credential where the caller needs it, as in a download link.
+func (r *Result) ForCaller() *receipt.Receipt {
+	own := *r.Receipt
+	if r.Unredacted != nil {
+		own.Response = *r.Unredacted
+	}
+	return &own
 }
 
 // Message returns the text of Err, safe for the log. It is empty if Err only names a reason.

@@ -142,7 +142,7 @@ func (p *Plan) Decide(ctx context.Context, lookups *Lookups) {
 		p.Message = holdMessage(holdAfter(a, next), s.lookup)
 	}
 	if (next.Verb == decide.Confirm || next.Verb == decide.Pend) && !next.Recorded {
-		p.Receipt = next.Evidence.Receipt
+		p.Receipt = next.Evidence.ForCaller()
 	}
 	if next.Recorded && !next.Manual && next.Resolve == "" {
 		p.nextCheck = &storeadmin.Postponement{Job: s.journal.job, Events: s.journal.state.Events, Wait: next.Wait}

@@ -132,6 +132,8 @@ func (s *resolver) eventsOf(a *history.Action, step decide.Step) []event {
 		return []event{eventAbout(a, store.ActionRejected, h)}
 	}
 	h.Manual = step.Manual
+	h.LeftSandbox = step.LeftSandbox
+	h.Unjudged = step.Unjudged
 	if decide.AutoResolves(step.Reason, step.Manual) && step.Resolve != history.GiveUp {
 		a.OmitRepeatedBody(&h)
 	}
@@ -183,7 +185,7 @@ func (s *resolver) recordOrphan(ctx context.Context) Outcome {
 		s.engine.Options.Logger.WarnContext(ctx, "deleted job took effect", "action", s.action, "reference", got.Reference)
 	}
 
-	out := Outcome{Request: requestOf(s.req), Status: history.Confirmed, Receipt: got, Decision: decide.Send, IsOwnResponse: true}
+	out := Outcome{Request: requestOf(s.req), Status: history.Confirmed, Receipt: s.response.ForCaller(), Decision: decide.Send, IsOwnResponse: true}
 	out.Request.MayHaveArrived = true
 	return out
 }

@@ -33,14 +33,23 @@ func (e *Engine) Report(ctx context.Context, job, name string, object []byte) (O
 		// request will receive it.
 		resp := receipt.Response{StatusCode: http.StatusOK, Header: http.Header{"Content-Type": {"application/json"}}, Body: object}
 		report := protectResult("ParseObject", func() *decide.Result { return decide.OfReport(s.svc.Contract, s.request(a), resp) })
+		if a.Erased && report.Receipt == nil {
+			step, err := decide.UnjudgedReport(s.facts(a), s.svc.Contract, object)
+			return s.whenFree(ctx, a, step, err)
+		}
 		return s.report(ctx, a, report)
 	})
 }
 
-// report returns the step that records a report. If another action of the job has a request in
-// flight, it waits for that request and returns errStartOver, so that the caller starts over.
+// report returns the step that records a report.
 func (s *resolver) report(ctx context.Context, a *history.Action, report *decide.Result) (decide.Step, error) {
 	step, err := decide.Report(s.facts(a), report)
+	return s.whenFree(ctx, a, step, err)
+}
+
+// whenFree returns step and err. But if another action of the job has a request in flight, it waits
+// for that request and returns errStartOver, so that the caller starts over.
+func (s *resolver) whenFree(ctx context.Context, a *history.Action, step decide.Step, err error) (decide.Step, error) {
 	switch {
 	case err != nil || step.Verb == decide.Done || !s.journal.isOtherSending(a):
 		return step, err

@@ -303,6 +303,7 @@ func (s *resolver) facts(a *history.Action) decide.Facts {
 		f.InDoubt = s.svc.InDoubt
 		f.PollInterval = c.PollInterval
 		f.PendingLimit = cmp.Or(c.PendingLimit, f.PendingLimit)
+		f.NoTarget = cmp.Or(f.NoTarget, s.svc.checkHost(a))
 	}
 	return f
 }
@@ -347,6 +348,9 @@ func (s *resolver) outcome() Outcome {
 		out.Message = holdMessage(*h, s.lookup)
 	}
 	if !s.endedWithResponse() {
+		if agrees(s.lookup, a) && s.lookup.Unredacted != nil {
+			out.Receipt = s.lookup.ForCaller()
+		}
 		return out
 	}
 
@@ -373,20 +377,20 @@ func (s *resolver) endedWithResponse() bool {
 // ownReceipt returns the receipt in the response to the call's last request, if the action's state
 // agrees with it. Otherwise it returns nil.
 func (s *resolver) ownReceipt(a *history.Action) *receipt.Receipt {
-	if !s.endedWithResponse() {
-		return nil
-	}
-
-	isConfirmed := s.response.Proof == decide.Confirmed && a.Status == history.Confirmed && !a.IsOther(s.response.Receipt.Reference)
-	isPending := s.response.Proof == decide.Pending && a.Status == history.Pending
-	if !isConfirmed && !isPending {
+	if !s.endedWithResponse() || !agrees(s.response, a) {
 		return nil
 	}
 
 	// A webhook or an operator may have named the object that the response doesn't name.
-	own := *s.response.Receipt
+	own := s.response.ForCaller()
 	if own.Reference == "" && cmp.Or(a.Reference, a.OperatorReference) != "" {
 		own.Reference = Recorded(s.journal.state, a).Receipt.Reference
 	}
-	return &own
+	return own
+}
+
+// agrees reports whether a result has a receipt that fits the action's state. r may be nil.
+func agrees(r *decide.Result, a *history.Action) bool {
+	isConfirmed := r.Is(decide.Confirmed) && a.Status == history.Confirmed && !a.IsOther(r.Receipt.Reference)
+	return isConfirmed || (r.Is(decide.Pending) && a.Status == history.Pending)
 }

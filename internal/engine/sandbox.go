@@ -11,7 +11,8 @@ import (
 	"github.com/intentlog/intentlog/internal/httpcall"
 )
 
-// This file keeps a sandbox's receipt from answering a call for the live service.
+// This file keeps a sandbox's receipt from answering a call for the live service, and a sandbox's
+// request from being sent there.
 //
 // It refuses nothing else. Hosts are renamed and tokens are rotated all the time, and a job that
 // can't replay its charge never gets to ship.
@@ -25,6 +26,32 @@ func (s *Service) sandboxOf(evidence *decide.Result) history.Sandbox {
 		signs.TestHost = s.HTTP.TestHost()
 	}
 	return signs
+}
+
+// lostWord returns one of the recorded words of a host's name that the service's host lacks, or "".
+func (s *Service) lostWord(recorded string) string {
+	if recorded == "" || s.HTTP == nil {
+		return ""
+	}
+
+	words := strings.Fields(s.HTTP.TestHost())
+	for word := range strings.FieldsSeq(recorded) {
+		if !slices.Contains(words, word) {
+			return word
+		}
+	}
+	return ""
+}
+
+// checkHost returns an error if an action may still be sent, but was meant for a sandbox that the
+// service no longer is.
+func (s *Service) checkHost(a *history.Action) error {
+	word := s.lostWord(a.Terms.TestHost)
+	if word == "" || a.Accepted != "" {
+		return nil
+	}
+	return fmt.Errorf("%w: its host's name had the word %.20q, and that of Target.Base doesn't; "+
+		"cancel or reject it if it was a trial, or retry it to send it to the current host", decide.ErrLeftSandbox, word)
 }
 
 // checkSandbox returns an error if an action's receipt comes from a sandbox, and the service is no
@@ -44,23 +71,21 @@ func (s *Service) checkSigns(ctx context.Context, signs history.Sandbox, out htt
 		return nil
 	}
 
-	refusal := func(change string) error {
+	refusal := func(change, ifSame string) error {
 		return fmt.Errorf("action %q: its receipt seems to come from a sandbox, because %s; nothing was sent; "+
 			"give the live service a new log or, if this one has live requests, remove the sandbox's jobs with intentctl delete; "+
-			"if it is the same service, go back to the earlier setting until these jobs have ended", out.Request.Intent.Action, change)
+			"%s", out.Request.Intent.Action, change, ifSame)
 	}
 
-	words := strings.Fields(s.HTTP.TestHost())
-	for word := range strings.FieldsSeq(signs.TestHost) {
-		if !slices.Contains(words, word) {
-			return refusal(fmt.Sprintf("the host's name had the word %.20q, and that of Target.Base doesn't", word))
-		}
+	if word := s.lostWord(signs.TestHost); word != "" {
+		return refusal(fmt.Sprintf("the host's name had the word %.20q, and that of Target.Base doesn't", word),
+			"if the host was only renamed, keep the old Base, with a Target.Transport that sends to the new host, for as long as these jobs can be delivered")
 	}
 
 	// Only Auth knows the key. If it fails, nothing shows that the key has changed.
 	if signs.TestKey {
 		if prepared, _ := s.prepare(ctx, out); prepared != nil && s.HTTP.HasLiveKey(prepared) {
-			return refusal("its key was a test key, and the current one is live")
+			return refusal("its key was a test key, and the current one is live", "to only read the sandbox's outcome, call Receipt")
 		}
 	}
 	return nil

@@ -101,6 +101,9 @@ func (e *Engine) Service(ctx context.Context, target string) (svc *Service, err 
 // request.
 func (s *Service) setTerms(req *history.Request) error {
 	req.Terms = history.TermsOf(s.Contract, *req)
+	if s.HTTP != nil {
+		req.Terms.TestHost = s.HTTP.TestHost()
+	}
 	return protect.Call("HTTP.Key or HTTP.Check", func() error {
 		key, err := httpcall.KeyOf(s.Contract, req.Intent)
 		if err == nil && s.Send == nil {

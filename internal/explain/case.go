@@ -25,6 +25,7 @@ type Case struct {
 	Known          []string // the facts from the log, in order
 	Since          time.Time
 	MayHaveArrived bool
+	LeftSandbox    bool // see [history.Hold]
 	Clues          Clues
 
 	Check    string // what would happen if a worker checked now; empty if workers don't check this hold
@@ -62,6 +63,11 @@ func CaseOf(t *Timeline) *Case {
 	c.Reason = a.Hold.Reason
 	c.Since = time.UnixMilli(a.HeldMS)
 	c.Title, c.Next = describeHold(c.Reason, a.Target(), decide.AutoResolves(c.Reason, a.Hold.Manual))
+	if a.Hold.LeftSandbox {
+		c.LeftSandbox = true
+		c.Title = "The request was saved for a sandbox, and " + c.Service + " may be the live service by now."
+		c.Next = "If it was a trial, cancel or reject it. If the service's host was only renamed, retry it."
+	}
 	c.Known = []string{
 		Clock(time.UnixMilli(a.EmittedMS), t.Now) + ": The request was saved. " + c.arrival(a),
 		strings.TrimSpace(Clock(c.Since, t.Now) + ": It was put on hold. " + evidenceOf(a, t.HideMessages)),
@@ -73,7 +79,7 @@ func CaseOf(t *Timeline) *Case {
 		c.Next = "The request has since expired and won't be sent again. The worker checks it automatically."
 	}
 	c.describeRetry(f)
-	if !a.Hold.Manual {
+	if !a.Hold.Manual && !c.LeftSandbox {
 		c.describeCheck(f)
 	}
 	return c
@@ -86,6 +92,9 @@ func (c *Case) describeContradiction(t *Timeline, a *history.Action) {
 	c.Since = time.UnixMilli(a.HeldMS)
 	c.Title, c.Next = describeHold(c.Reason, a.Target(), false)
 	c.Known = []string{Clock(c.Since, t.Now) + ": It was put on hold." + detail(a.Contradiction.Message)}
+	if a.Contradiction.Unjudged != "" {
+		c.Known = append(c.Known, c.Service+" has reported an object that the log doesn't know. The request is erased, so the program couldn't tell whether that object has succeeded.")
+	}
 	if reference := a.Contradiction.Reference; reference != "" {
 		c.Clues.Fields = slices.Insert(c.Clues.Fields, 0, Field{"ID at " + c.Service, Line(reference, 100)})
 	}
@@ -136,6 +145,8 @@ func (c *Case) describeRetry(f decide.Facts) {
 	f.Action = &released
 	step := decide.Next(f)
 	switch {
+	case c.LeftSandbox:
+		c.Risk = "It was saved for a sandbox, and would go to what may be the live service."
 	case step.Verb == decide.Send:
 		c.Safe = "That is safe" + safeUntil(f) + ": " + step.Message + "."
 	case step.Reason == receipt.ReasonKeyExpired:
@@ -240,7 +251,7 @@ func (c *Case) Choices() []Choice {
 		}}
 	}
 
-	if !c.MayHaveArrived {
+	if !c.MayHaveArrived && !c.LeftSandbox {
 		return []Choice{DoneAnotherWay(c.Service)}
 	}
 	return Choices(c.Service, c.Safe, c.Risk, c.NoRetry == "")

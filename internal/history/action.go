@@ -129,6 +129,8 @@ type Action struct {
 	// ExtraSuccesses lists the references of the successes that such holds have recorded, including
 	// holds that have ended. The same evidence doesn't open a second hold.
 	ExtraSuccesses []string
+	// UnjudgedReports does the same for the holds that have an Unjudged report, by its digest.
+	UnjudgedReports []string
 }
 
 // ReadAction returns the state of an action after its own events, the first of which is its

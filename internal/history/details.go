@@ -92,6 +92,9 @@ type Hold struct {
 	// one. Readers without a contract use them. Their KeyHeader differs from the recorded one only
 	// if the transport has replaced the key: see [Terms.WithoutKey].
 	Terms *Terms `json:"terms,omitempty"`
+	// LeftSandbox reports that the hold is for a request whose target has lost a word of
+	// Terms.TestHost. An operator's retry lifts that condition for good.
+	LeftSandbox bool `json:"left_sandbox,omitempty"`
 	// Where is the result of [receipt.Contract].Where. KeyHeader is the request header with the
 	// idempotency key; empty if there is none.
 	Where     string `json:"where,omitempty"`
@@ -102,6 +105,9 @@ type Hold struct {
 	// that object has succeeded, unless Pending is set.
 	Reference string `json:"reference,omitempty"`
 	Pending   bool   `json:"pending,omitempty"`
+	// Unjudged is the digest of a report about an erased action that the contract couldn't judge.
+	// Nothing is known about its object then.
+	Unjudged string `json:"unjudged,omitempty"`
 	Objects
 	ResponseDoc
 	// Repeated reports that the response's body was omitted because it is like an earlier one. In

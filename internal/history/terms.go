@@ -24,9 +24,12 @@ type Terms struct {
 	// Judged reports that the contract has a ParseObject. A reader without the contract then
 	// can't distinguish an effect from an object that has failed.
 	Judged bool
+	// TestHost has the words of the service's host that suggest a test environment, as in [Sandbox].
+	// It is no promise, but says where the request was meant to go.
+	TestHost string
 }
 
-// TermsOf returns what a contract promises for a request. It leaves Key empty.
+// TermsOf returns what a contract promises for a request. It leaves Key and TestHost empty.
 func TermsOf(c receipt.Contract, r Request) Terms {
 	e := c.EndpointOf(r.AsSent())
 	return Terms{
@@ -37,7 +40,7 @@ func TermsOf(c receipt.Contract, r Request) Terms {
 
 // fields returns the names and values of the terms in a request document.
 func (t Terms) fields() (all [][2]string) {
-	for _, f := range [][2]string{{"key", t.Key}, {"key-header", t.KeyHeader}} {
+	for _, f := range [][2]string{{"key", t.Key}, {"key-header", t.KeyHeader}, {"test-host", t.TestHost}} {
 		if f[1] != "" {
 			all = append(all, f)
 		}
@@ -95,6 +98,9 @@ func (t *Terms) parse(name, value string) error {
 		return CheckKey(value)
 	case "key-header":
 		t.KeyHeader = value
+		return nil
+	case "test-host":
+		t.TestHost = value
 		return nil
 	case "replays":
 		t.Replays = value == "yes"
@@ -163,7 +169,7 @@ func (t Terms) Weaker(now Terms) Terms {
 // WithoutKey returns the terms of a request that reached the service without its idempotency key.
 // The service can't deduplicate it, and a lookup by that key won't find its effect.
 func (t Terms) WithoutKey() Terms {
-	return Terms{Key: t.Key, KeyHeader: "-", Repeatable: t.Repeatable, Judged: t.Judged}
+	return Terms{Key: t.Key, KeyHeader: "-", Repeatable: t.Repeatable, Judged: t.Judged, TestHost: t.TestHost}
 }
 
 // Kept returns how long the request may be repeated after the first one: KeyTTL less the

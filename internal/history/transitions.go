@@ -128,8 +128,12 @@ func mayBeRateLimit(status int) bool {
 // close it without having seen the new evidence.
 func (a *Action) contradict(h Hold) {
 	a.Contradiction = &h
+	if h.Unjudged != "" {
+		a.UnjudgedReports = with(a.UnjudgedReports, h.Unjudged)
+	}
+
 	switch {
-	case h.Unclaimed: // it names no object
+	case h.Unclaimed, h.Unjudged != "" && h.Reference == "": // it names no object
 	case h.Pending:
 		a.AcceptedObjects = with(a.AcceptedObjects, h.Reference)
 	default:
@@ -311,6 +315,9 @@ func (a *Action) retry(r *store.Record, by string) error {
 		a.SettingRetries++
 	default:
 		a.OperatorRetries++
+		if a.Hold.LeftSandbox {
+			a.Terms.TestHost = ""
+		}
 	}
 
 	a.Allowed = true

@@ -106,7 +106,7 @@ func (r *Redactor) Redact(result *decide.Result, recorded intent.Intent) {
 	result.SafeText = r.safeText(result.Response.Body, recorded)
 }
 
-// redactSuccess overwrites only the whole secret of Authorization. The caller needs the rest as it
+// redactSuccess overwrites only the whole secret of Authorization. A later call needs the rest as it
 // was, perhaps to resume a job, and anything else that Auth adds may be data too, such as the ID of
 // an account.
 func (r *Redactor) redactSuccess(result *decide.Result) {
@@ -119,6 +119,7 @@ func (r *Redactor) redactSuccess(result *decide.Result) {
 
 	// Nearly every success is free of them, and shouldn't pay for a copy.
 	if slices.ContainsFunc(found.texts, func(secret string) bool { return quotes(result.Receipt.Response, secret) }) {
+		result.Unredacted = new(result.Receipt.Response)
 		found.redactResult(result)
 	}
 }

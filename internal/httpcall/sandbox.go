@@ -50,11 +50,17 @@ func (s *Service) modeOf(req *http.Request) (mode string) {
 }
 
 // TestHost returns those of the words sandbox, staging and test that the name of the service's host
-// has, separated by spaces. A part of a word doesn't count, as in latest.example.com.
+// has, separated by spaces. Of longer words, only those with "sandbox" or "apitest" count, and
+// latest.example.com doesn't.
 func (s *Service) TestHost() string {
 	var found []string
 	for word := range strings.FieldsFuncSeq(strings.ToLower(s.base.Hostname()), func(c rune) bool { return c < 'a' || c > 'z' }) {
-		if word == "sandbox" || word == "staging" || word == "test" {
+		switch {
+		case strings.Contains(word, "sandbox"):
+			found = append(found, "sandbox")
+		case strings.Contains(word, "apitest"):
+			found = append(found, "test")
+		case word == "staging" || word == "test":
 			found = append(found, word)
 		}
 	}

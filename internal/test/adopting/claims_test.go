@@ -48,7 +48,9 @@ func (b *billing) chargeDirectly(ctx context.Context, order Order) error {
 	return nil
 }
 
-var payments = intentlog.Target{Contract: receipt.Contract{
+const paymentsURL = "https://api.example.com"
+
+var payments = intentlog.Target{Base: paymentsURL, Contract: receipt.Contract{
 	KeyTTL: 24 * time.Hour,                          // how long the service remembers an Idempotency-Key
 	HTTP:   receipt.HTTP{FinalStatuses: []int{402}}, // refusals that never have an effect
 }}

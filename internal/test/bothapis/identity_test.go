@@ -47,6 +47,8 @@ func TestLogMovesFromSandboxToLive(t *testing.T) {
 		"sandbox":          {setting{"api-m.sandbox.example.com", "a"}, setting{"api-m.example.com", "a"}, true},
 		"test":             {setting{"checkout-test.example.com", "a"}, setting{"checkout-live.example.com", "a"}, true},
 		"staging":          {setting{"Staging2.example.test", "a"}, setting{"api.example.test", "a"}, true},
+		"inside a word":    {setting{"apisandbox.example.com", "a"}, setting{"api.example.com", "a"}, true},
+		"apitest":          {setting{"apitest.example.com", "a"}, setting{"api.example.com", "a"}, true},
 
 		"nothing":         {setting{"sandbox.example.com", testKey}, setting{"sandbox.example.com", testKey}, false},
 		"another test":    {setting{"sandbox.example.com", testKey}, setting{"eu.sandbox.example.org", "rk_test_7"}, false},

@@ -84,13 +84,33 @@ func TestCredentialInSuccess(t *testing.T) {
 				}
 
 				p := api.Open(t, log, target)
-				for range 2 {
-					got, err := p.Do(job, name, order)
-					require.NoError(t, err)
-					require.Equal(t, object(strings.Repeat("x", len(token))), string(got.Body))
+				got, err := p.Do(job, name, order)
+				require.NoError(t, err)
+				if source == "response" || p.Worker != nil { // Otherwise Do has read the log after a pass of Recover.
+					require.Equal(t, object(token), string(got.Body))
 				}
+
+				got, err = p.Do(job, name, order)
+				require.NoError(t, err)
+				require.Equal(t, object(strings.Repeat("x", len(token))), string(got.Body))
 				require.NotContains(t, recorded(t, log), token)
+				require.EqualValues(t, 1, s.writes.Load())
 			})
 		}
 	}
+
+	Run(t, "the user's name in a pending object", func(t *testing.T, api API) {
+		const shop = "shop-berlin-01"
+		s := &service{write: reply{body: `{"url":"` + shop + `/7","status":"processing"}`, header: "Location: /" + shop + "/7"}}
+		log := memstore.New(nil)
+		target := s.target(receipt.Contract{ParseObject: receipt.ByField("status", map[string]error{"processing": receipt.ErrPending})})
+		target.Auth = intentlog.BasicAuth(shop, "")
+
+		var pending *intentlog.PendingError
+		_, err := api.Open(t, log, target).Do(job, name, order)
+		require.ErrorAs(t, err, &pending)
+		require.Equal(t, s.write.body, string(pending.Receipt.Body))
+		require.Equal(t, "/"+shop+"/7", pending.Receipt.Header.Get("Location"))
+		require.NotContains(t, recorded(t, log), shop)
+	})
 }

@@ -1,0 +1,115 @@
+package provider_test
+
+import (
+	"net/http"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/intentlog/intentlog"
+	"github.com/intentlog/intentlog/internal/history"
+	"github.com/intentlog/intentlog/internal/test/bothapis"
+	"github.com/intentlog/intentlog/recovery"
+	"github.com/intentlog/intentlog/store"
+	"github.com/intentlog/intentlog/store/memstore"
+)
+
+// erased returns a log with the job as "intentctl erase" leaves it.
+func erased(t *testing.T, log *memstore.Store) *memstore.Store {
+	h, err := log.Load(t.Context(), job)
+	require.NoError(t, err)
+	blanks, err := history.Erase(&h)
+	require.NoError(t, err)
+
+	events := make([]store.Event, len(h.Records)+1)
+	for i, r := range h.Records {
+		events[i] = r.Event
+	}
+	for _, e := range blanks {
+		events[e.Step-1] = e
+	}
+	log = memstore.New(nil)
+	_, err = log.Append(t.Context(), job, store.Head{}, events, store.Index{State: store.Ended, Wait: store.Never})
+	require.NoError(t, err)
+	return log
+}
+
+// These contracts need the request's path to judge a report.
+func TestReportAfterErase(t *testing.T) {
+	const personal = `"name":"Ferrand"`
+	for contract, c := range map[string]struct {
+		row
+		paid, declined  string // responses
+		repeat, another string // reports
+	}{
+		"stripe": {
+			row{header: "Request-Id:req_1", request: "POST /v1/charges amount=5"},
+			`200 {"object":"charge","id":"ch_1","status":"succeeded"}`, `402 {"error":{"code":"card_declined"}}`,
+			`{"object":"charge","id":"ch_1","status":"succeeded"}`, `{"object":"charge","id":"ch_2","status":"succeeded",` + personal + `}`,
+		},
+		"adyen": {
+			row{request: `POST /payments {"reference":"order-1"}`},
+			`200 {"resultCode":"Authorised","pspReference":"P1"}`, `200 {"resultCode":"Refused","pspReference":"P1"}`,
+			`{"NotificationRequestItem":{"eventCode":"AUTHORISATION","success":"true","merchantReference":"order-1","pspReference":"P1"}}`,
+			`{"NotificationRequestItem":{"eventCode":"AUTHORISATION","success":"true","merchantReference":"order-1","pspReference":"P2",` + personal + `}}`,
+		},
+		"paypal": {
+			row{header: "Paypal-Debug-Id:d1", request: "POST /v2/payments/captures/C1/refund {}"},
+			`201 {"id":"R1","status":"COMPLETED"}`, `201 {"id":"R1","status":"FAILED"}`,
+			`{"id":"R1","status":"COMPLETED"}`, `{"id":"R2","status":"COMPLETED",` + personal + `}`,
+		},
+	} {
+		start := func(t *testing.T, api bothapis.API, response string) (*bothapis.Program, *memstore.Store) {
+			sent := 0
+			t.Cleanup(func() { require.Equal(t, 1, sent) })
+			target := intentlog.Target{Contract: contracts[contract](), Base: "https://service.test", Transport: transport(func(*http.Request) (*http.Response, error) {
+				sent++
+				return c.response(response)
+			})}
+
+			log := memstore.New(nil)
+			_, err := api.Open(t, log, target).Do(job, name, c.intent())
+			require.Equal(t, response == c.paid, err == nil, err)
+			log = erased(t, log)
+			return api.Open(t, log, target), log
+		}
+
+		bothapis.Run(t, contract+"/known object", func(t *testing.T, api bothapis.API) {
+			p, log := start(t, api, c.paid)
+			err := p.Report(job, name, []byte(c.repeat))
+			require.ErrorContains(t, err, "handle a return")
+			require.True(t, intentlog.IsPermanent(err))
+			require.NotErrorIs(t, err, intentlog.ErrContradicted)
+			require.Zero(t, stateOf(t, log).Holds)
+		})
+
+		for reason, response := range map[string]string{"duplicate_effect": c.paid, "contradicted": c.declined} {
+			bothapis.Run(t, contract+"/"+reason, func(t *testing.T, api bothapis.API) {
+				p, log := start(t, api, response)
+				for range 2 {
+					require.NoError(t, p.Report(job, name, []byte(c.another)))
+				}
+				a := stateOf(t, log)
+				require.EqualValues(t, reason, a.Contradiction.Reason)
+
+				require.NoError(t, recovery.Resolve(t.Context(), log, a.HoldID, intentlog.Resolution{Verdict: intentlog.Confirm, By: "ada", Why: "checked"}))
+				require.NoError(t, p.Report(job, name, []byte(c.another)))
+				require.Equal(t, 1, stateOf(t, log).Holds)
+
+				h, err := log.Load(t.Context(), job)
+				require.NoError(t, err)
+				for _, r := range h.Records {
+					require.NotContains(t, r.Detail, "Ferrand")
+				}
+			})
+		}
+	}
+}
+
+func stateOf(t *testing.T, log *memstore.Store) *history.Action {
+	h, err := log.Load(t.Context(), job)
+	require.NoError(t, err)
+	state, err := history.Read(&h)
+	require.NoError(t, err)
+	return state.Action(action)
+}
