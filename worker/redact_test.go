@@ -145,7 +145,12 @@ func TestEchoedCredentialIsRedacted(t *testing.T) {
 
 	t.Run("success", func(t *testing.T) {
 		target := intentlog.Target{Base: startEcho(t, func(*http.Request) int { return http.StatusCreated }), Auth: bearer}
-		r, err := open(t, memstore.New(nil), "w", target).Do(t.Context(), "order", "charge", pay(1))
+		w := open(t, memstore.New(nil), "w", target)
+		r, err := w.Do(t.Context(), "order", "charge", pay(1))
+		require.NoError(t, err)
+		require.Contains(t, string(r.Body), keyPart)
+
+		r, err = w.Receipt(t.Context(), "order", "charge")
 		require.NoError(t, err)
 		require.NotContains(t, string(r.Body), keyPart)
 		require.Contains(t, string(r.Body), "/payments")

@@ -328,8 +328,9 @@ func TestEraseThenLateEvidence(t *testing.T) {
 			return "", fmt.Errorf("can't compare with a request of %d bytes", len(r.Intent.Payload))
 		}}
 		object := []byte(`{"id":"in_9","status":"booked","name":"` + personal + `"}`)
-		require.ErrorContains(t, recovery.Report(ctx, e.log, "confirmed", "book", comparing, object), "a request of 0 bytes")
-		require.Len(t, e.records("confirmed"), len(before)+1)
+		require.NoError(t, recovery.Report(ctx, e.log, "confirmed", "book", comparing, object))
+		require.Contains(t, e.ctl(exitOK, "trace", "confirmed"), "couldn't tell whether that object has succeeded")
+		e.ctl(exitOK, "confirm", e.records("confirmed")[len(before)+2].EventID, "--by", "ada", "--why", "it is the same one")
 
 		require.NoError(t, recovery.Report(ctx, e.log, "confirmed", "book", e.target().Contract, object))
 		_ = e.worker.Report(ctx, "rejected", "book", object) // The hold shows the result.
