@@ -34,6 +34,10 @@ func TestMain(m *testing.M) {
 func TestScripts(t *testing.T) {
 	testscript.Run(t, testscript.Params{
 		Dir: "testdata",
+		Setup: func(env *testscript.Env) error {
+			env.Setenv("TMPDIR", env.WorkDir) // The logs are temporary, and may be on a tmpfs.
+			return nil
+		},
 		Cmds: map[string]func(*testscript.TestScript, bool, []string){
 			// backdate makes the events in intents.db two minutes older.
 			"backdate": func(ts *testscript.TestScript, _ bool, _ []string) { ts.Check(backdate(ts.MkAbs("intents.db"))) },

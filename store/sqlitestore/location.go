@@ -21,7 +21,8 @@ var fstab = "/etc/fstab"
 // system, and can differ for an ordinary file on overlayfs.
 type mounts []*mountinfo.Info
 
-func readMounts() mounts {
+// readMounts returns the table. Tests replace it.
+var readMounts = func() mounts {
 	all, _ := mountinfo.GetMounts(nil) // The checks are a safeguard, and a chroot may have no /proc.
 	return all
 }
@@ -74,6 +75,12 @@ func (s *Store) checkLocation(all mounts, exists bool) error {
 	case slices.Contains([]string{"overlay", "fuse.fuse-overlayfs", "aufs"}, mount.FSType):
 		problem = fmt.Sprintf("%s is on a container's own file system (%s), which is lost with the container", dir, mount.FSType)
 		remedy = "mount a persistent volume there"
+	case strings.Contains(mount.Root, "/kubernetes.io~empty-dir/"): // the kubelet's directory on the node
+		problem = dir + " is on an emptyDir, which is lost with the pod"
+		remedy = "mount a persistent volume there instead"
+	case mount.FSType == "tmpfs", mount.FSType == "ramfs":
+		problem = fmt.Sprintf("%s is in memory (%s), which is lost with the container or at the next boot", dir, mount.FSType)
+		remedy = "mount a persistent volume there or choose a directory on a disk"
 	default:
 		return nil
 	}

@@ -69,12 +69,39 @@ func lastingDir(t *testing.T) string {
 	return dir
 }
 
+// mountTmpfs mounts a new tmpfs at dir until the test ends.
+func mountTmpfs(t *testing.T, dir string) {
+	t.Helper()
+	testenv.Feature(t, testenv.Root, func() error { return unix.Mount("tmpfs", dir, "tmpfs", 0, "mode=700") })
+	t.Cleanup(func() { require.NoError(t, unix.Unmount(dir, unix.MNT_DETACH)) })
+}
+
+// mountDisk returns the root of a new file system that passes for a disk, wherever parts of it are
+// mounted. The test's own directory won't do, because it may be on an overlay or a tmpfs.
+func mountDisk(t *testing.T) string {
+	dir := lastingDir(t)
+	mountTmpfs(t, dir)
+
+	read := readMounts
+	t.Cleanup(func() { readMounts = read })
+	disk := read().holding(dir)
+	readMounts = func() mounts {
+		all := read()
+		for _, m := range all {
+			if m.Major == disk.Major && m.Minor == disk.Minor {
+				m.FSType = "ext4"
+			}
+		}
+		return all
+	}
+	return dir
+}
+
 // startContainer returns the root of a new container's file system.
 func startContainer(t *testing.T, image string) string {
 	// An overlay can't keep its changes on another overlay, as when the test itself runs in a container.
 	layers := t.TempDir()
-	testenv.Feature(t, testenv.Root, func() error { return unix.Mount("tmpfs", layers, "tmpfs", 0, "") })
-	t.Cleanup(func() { require.NoError(t, unix.Unmount(layers, unix.MNT_DETACH)) })
+	mountTmpfs(t, layers)
 	for _, dir := range []string{"/upper", "/work"} {
 		require.NoError(t, os.Mkdir(layers+dir, 0o700))
 	}
@@ -109,13 +136,11 @@ func TestOpenInContainer(t *testing.T) {
 	require.NoError(t, db.Close())
 	require.NoError(t, desk.fileOrders(t, path, &Options{MustExist: true}), "as intentctl opens it")
 
-	volume := filepath.Join(image, "..", "volume")
+	volume := mountDisk(t)
 	require.NoError(t, os.CopyFS(volume, os.DirFS(filepath.Dir(path))))
-	if readMounts().holding(resolve(volume)).FSType != "overlay" {
-		next := startContainer(t, image)
-		bindMount(t, volume, next+"/data")
-		require.NoError(t, desk.fileOrders(t, next+"/data/log.db", nil))
-	}
+	next := startContainer(t, image)
+	bindMount(t, volume, next+"/data")
+	require.NoError(t, desk.fileOrders(t, next+"/data/log.db", nil))
 
 	// Each new container would start with the image's old copy.
 	t.Chdir(startContainer(t, volume))
@@ -133,11 +158,55 @@ func TestOpenTemporaryInContainer(t *testing.T) {
 	}
 }
 
+func TestOpenOnVolumeThatIsLost(t *testing.T) {
+	// mountVolume does what the kubelet does for a pod's volume.
+	mountVolume := func(t *testing.T, name, dir string) {
+		onNode := mountDisk(t) + "/var/lib/kubelet/pods/0b9bb3d4/volumes/" + name
+		require.NoError(t, os.MkdirAll(onNode, 0o700))
+		bindMount(t, onNode, dir)
+	}
+
+	for name, c := range map[string]struct {
+		mount   func(t *testing.T, dir string)
+		problem string
+	}{
+		"tmpfs":    {mountTmpfs, "is in memory (tmpfs)"},
+		"emptyDir": {func(t *testing.T, dir string) { mountVolume(t, "kubernetes.io~empty-dir/data", dir) }, "is on an emptyDir"},
+		"subPath":  {func(t *testing.T, dir string) { mountVolume(t, "kubernetes.io~empty-dir/data/log", dir) }, "is on an emptyDir"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			var desk helpDesk
+			dir := lastingDir(t)
+			path := dir + "/log.db"
+			for range 2 { // Each new pod gets an empty volume.
+				c.mount(t, dir)
+				err := desk.fileOrders(t, path, nil)
+				require.Zero(t, desk.tickets.Load())
+				require.ErrorIs(t, err, store.ErrNotDurableEnough)
+				require.ErrorContains(t, err, c.problem)
+			}
+
+			require.NoError(t, desk.fileOrders(t, path, &Options{UnsafeLocation: true}))
+			require.NoError(t, desk.fileOrders(t, path, &Options{MustExist: true}))
+			t.Run("temporary", func(t *testing.T) {
+				t.Setenv("TMPDIR", dir)
+				require.NoError(t, desk.fileOrders(t, path, nil))
+			})
+
+			require.ErrorContains(t, desk.fileOrders(t, path, nil), "move "+path+"* elsewhere, then mount a persistent volume there")
+			elsewhere := t.TempDir()
+			require.NoError(t, os.CopyFS(elsewhere, os.DirFS(dir)))
+			mountVolume(t, "kubernetes.io~csi/empty-dir/mount", dir)
+			require.NoError(t, os.CopyFS(dir, os.DirFS(elsewhere)))
+			require.NoError(t, desk.fileOrders(t, path, nil))
+			require.EqualValues(t, 10, desk.tickets.Load())
+		})
+	}
+}
+
 func TestOpenOnUnmountedDisk(t *testing.T) {
 	var desk helpDesk
-	root := lastingDir(t)
-	testenv.Feature(t, testenv.Root, func() error { return unix.Mount("tmpfs", root, "tmpfs", 0, "mode=700") })
-	t.Cleanup(func() { require.NoError(t, unix.Unmount(root, unix.MNT_DETACH)) })
+	root := mountDisk(t)
 	for _, dir := range []string{"/my disk/shop", "/my disk2", "/device/shop"} {
 		require.NoError(t, os.MkdirAll(root+dir, 0o700))
 	}
