@@ -14,6 +14,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/intentlog/intentlog/internal/sqlstore"
 	"github.com/intentlog/intentlog/internal/storeadmin"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/flussstore"
@@ -21,18 +22,27 @@ import (
 	"github.com/intentlog/intentlog/store/sqlitestore"
 )
 
-// access is the way in which a command uses the log.
+// access is the way in which a command uses the log. Only the last three upgrade a SQLite log.
 type access uint8
 
 const (
 	readOnly access = iota
 	readWrite
-	runWorker // also creates the SQLite file if it is missing, and its path is absolute
+	upgradeLog
+	restoreLog // also accepts a SQLite log that lacks its -acked file
+	runWorker  // also creates the SQLite file if it is missing, and its path is absolute
 )
 
 func writeIf(write bool) access {
 	if write {
 		return readWrite
+	}
+	return readOnly
+}
+
+func restoreIf(write bool) access {
+	if write {
+		return restoreLog
 	}
 	return readOnly
 }
@@ -114,8 +124,17 @@ func (l *logFlags) openPostgres(ctx context.Context, mode access) (*pgstore.Stor
 }
 
 func (l *logFlags) openFile(ctx context.Context, mode access) (*sqlitestore.Store, error) {
+	purpose := sqlstore.Operate
+	switch mode {
+	case upgradeLog, runWorker:
+		purpose = sqlstore.Run
+	case restoreLog:
+		purpose = sqlstore.Restore
+	case readOnly, readWrite:
+	}
+
 	opts := &sqlitestore.Options{MustExist: mode != runWorker, ReadOnly: mode == readOnly, UnsafeLocation: l.unsafeLocation, Logger: l.logger}
-	log, err := sqlitestore.Open(ctx, l.address(), opts)
+	log, err := sqlitestore.Open(sqlstore.WithPurpose(ctx, purpose), l.address(), opts)
 	if mode == runWorker && err != nil && strings.HasSuffix(err.Error(), "UnsafeLocation") {
 		return nil, fmt.Errorf("%w, which for the proxy is --unsafe-location", err)
 	}

@@ -54,8 +54,8 @@ func migrateLog(ctx context.Context, t *tool, opts pgstore.MigrateOptions) error
 		return usageErrorf("--role and --delete only work with PostgreSQL: set INTENTLOG_LOG or --log to a postgres:// address")
 	}
 
-	// Opening a SQLite log for writing upgrades it, and a Fluss log needs no upgrade.
-	return t.withLog(ctx, readWrite, func(store.WorkerStore) error { return nil })
+	// Opening a SQLite log upgrades it, and a Fluss log needs no upgrade.
+	return t.withLog(ctx, upgradeLog, func(store.WorkerStore) error { return nil })
 }
 
 // writeMigrations writes the migrations to dir, or prints them if dir is empty. The grants for a

@@ -157,13 +157,51 @@ func TestMigrateSQLite(t *testing.T) {
 	require.Contains(t, runAt(t, path, exitFailure, "migrate"), "log not found")
 	require.NoFileExists(t, path)
 
-	db, err := sql.Open("sqlite", path)
-	require.NoError(t, err)
-	_, err = db.Exec("BEGIN;" + frozen.Release("commits/eba05eed").File(t, "sqlite.sql") + "COMMIT")
-	require.NoError(t, err)
-	require.NoError(t, db.Close())
-
+	path = oldSQLite(t, "commits/eba05eed")
 	require.Contains(t, runAt(t, path, exitFailure, "verify"), "run intentctl migrate")
 	runAt(t, path, exitOK, "migrate")
 	require.Contains(t, runAt(t, path, exitOK, "verify"), "0 damaged")
+}
+
+// oldSQLite returns the path of a log that an earlier commit has written.
+func oldSQLite(t *testing.T, r frozen.Release) string {
+	path := filepath.Join(t.TempDir(), "log.db")
+	db, err := sql.Open("sqlite", path)
+	require.NoError(t, err)
+	_, err = db.Exec("BEGIN;" + r.File(t, "sqlite.sql") + "COMMIT")
+	require.NoError(t, err)
+	require.NoError(t, db.Close())
+	require.NoError(t, os.WriteFile(path+"-acked", nil, 0o600))
+	return path
+}
+
+func formatOf(t *testing.T, path string) (version int) {
+	db, err := sql.Open("sqlite", path)
+	require.NoError(t, err)
+	defer db.Close()
+	require.NoError(t, db.QueryRow("SELECT version FROM intentlog_log").Scan(&version))
+	return version
+}
+
+// The release that is running reads only format 2.
+func TestCommandsThatUpgradeSQLite(t *testing.T) {
+	const release, by = "commits/2ba59580", " --by ada --why unwanted"
+	path := oldSQLite(t, release)
+	for _, command := range []string{
+		"cancel sql-enqueued" + by, "confirm j" + by, "reject j" + by, "retry j" + by, "give-up j" + by, "report failed j --by ada",
+		"recover j --yes", "reindex", "erase j --yes", "expire --older 1d --yes", "delete j --yes", "serve --by ada --listen nowhere",
+		"list", "restored",
+	} {
+		advice := runAt(t, path, exitFailure, strings.Fields(command)...)
+		require.Equal(t, 2, formatOf(t, path), command)
+		require.Contains(t, advice, "use the version that your program runs", command)
+	}
+	runAt(t, path, exitOK, "migrate")
+	require.Contains(t, runAt(t, path, exitOK, strings.Fields("cancel sql-enqueued"+by)...), "Canceled")
+
+	for command, status := range map[string]exitStatus{"restored --yes": exitOK, "proxy missing.json": exitFailure} {
+		path := oldSQLite(t, release)
+		runAt(t, path, status, strings.Fields(command)...)
+		require.Equal(t, 3, formatOf(t, path), command)
+	}
 }

@@ -133,6 +133,6 @@ See docs/proxy.md for its API and the format of CONFIG.`,
 		}),
 	}
 	cmd.Flags().StringVar(&listen, "listen", "127.0.0.1:7777", "the address to listen on")
-	cmd.Flags().BoolVar(&t.log.unsafeLocation, "unsafe-location", false, "accept a SQLite log in a place where it can be lost, such as a container's own file system")
+	cmd.Flags().BoolVar(&t.log.unsafeLocation, "unsafe-location", false, "accept a SQLite log in a place where it can be lost, such as a container's own file system, or one that was copied without its -acked file")
 	return cmd
 }

@@ -1,5 +1,6 @@
 // Package sqlstore contains the code that sqlitestore and pgstore share: validation for Enqueue,
-// checksums, the conversion of events to outcomes, and the dispatcher that calls OnOutcome.
+// checksums, the conversion of events to outcomes, and the dispatcher that calls OnOutcome. It also
+// carries the [Purpose] for which intentctl opens a log.
 package sqlstore
 
 import (

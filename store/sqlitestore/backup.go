@@ -7,7 +7,9 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"path/filepath"
 
+	"github.com/intentlog/intentlog/internal/sqlstore"
 	"github.com/intentlog/intentlog/store"
 )
 
@@ -53,8 +55,8 @@ func (s *Store) Backup(ctx context.Context, to string) (err error) {
 	})
 }
 
-// The mark is a table that only a backup has. It has a row so that it survives tools that skip
-// empty tables.
+// The mark is a table that only a backup has, or another copy that is being restored. It has a row
+// so that it survives tools that skip empty tables.
 const (
 	markSQL = `CREATE TABLE IF NOT EXISTS intentlog_backup AS SELECT 'run intentctl restored before you use this copy' AS note`
 
@@ -62,7 +64,7 @@ const (
 	unmarkSQL   = `DROP TABLE IF EXISTS intentlog_backup`
 )
 
-var errBackup = fmt.Errorf("%w: this file is a backup, which lacks whatever was sent after it was made: "+
+var errBackup = fmt.Errorf("%w: this file is a backup or another copy, which lacks whatever was sent after it was made: "+
 	"to restore it, stop all workers and run intentctl restored; "+
 	"to move a log without any reviews, stop everything that uses the original, and copy its directory instead", store.ErrLogRegressed)
 
@@ -73,6 +75,32 @@ func markBackup(ctx context.Context, path string) error {
 	}
 	_, err = db.ExecContext(ctx, markSQL)
 	return errors.Join(err, db.Close())
+}
+
+// checkCopiedWhole returns an error if Open is about to write to a log that has no -acked file.
+// That file is created before the log, so the log was copied without it, and probably without its
+// write-ahead log too. After an exit without Close, that can hold hundreds of requests, or all of
+// them, so it doesn't matter whether the log looks unused.
+//
+// New doesn't check, because the program's database may be copied by tools that only know SQLite's
+// own files.
+func (s *Store) checkCopiedWhole(ctx context.Context) error {
+	if s.isBorrowed() || s.opts.ReadOnly || s.opts.UnsafeLocation {
+		return nil
+	}
+	if _, err := os.Lstat(s.path + ackedSuffix); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+
+	// Opening the log creates the file. The mark keeps programs out from then on, until the holds
+	// are in place. If intentctl restored fails, it also lets the operator delete a damaged job.
+	if sqlstore.PurposeOf(ctx) == sqlstore.Restore {
+		_, err := s.reader.db.ExecContext(ctx, markSQL)
+		return err
+	}
+	return fmt.Errorf("%w: %s is missing, so the log was probably copied without its other files, which can hold the latest requests: "+
+		"stop everything that uses the original, and copy all of %s* again; if this copy is all that is left, run intentctl restored",
+		store.ErrLogRegressed, s.path+ackedSuffix, filepath.Base(s.path))
 }
 
 // readLoss is the Loss of [storeadmin.Extras].

@@ -71,21 +71,22 @@
 // A log that is lost gets replaced by an empty one, which sends every redelivered request again. So
 // Open and New return [store.ErrNotDurableEnough] for these places:
 //
-//   - A container's own file system, or a directory whose disk is listed in /etc/fstab but isn't
-//     mounted. This doesn't apply below [os.TempDir], or with [Options.MustExist].
+//   - A container's own file system, an emptyDir on Kubernetes, a tmpfs, or a directory whose disk
+//     is listed in /etc/fstab but isn't mounted. This doesn't apply below [os.TempDir], or with
+//     [Options.MustExist].
 //   - A directory in which a virtual machine is writing to the log, as with a bind mount on Docker
 //     Desktop. The host's writes fail too if the virtual machine starts later.
 //   - A database that is mounted as a single file. Mount its directory instead.
 //
 // [Options.UnsafeLocation] accepts the first two, and a read-only store accepts all three. Other
-// places that don't last, such as /tmp or an emptyDir on Kubernetes, can't be recognized.
+// places that don't last, such as /tmp, aren't refused.
 //
 // # Files
 //
 // A log in x.db consists of these files:
 //
 //   - x.db, x.db-wal and x.db-shm belong to SQLite.
-//   - x.db-acked holds the count of the store's commits.
+//   - x.db-acked holds the count of the store's commits. Open refuses to write to a log without it.
 //   - x.db-worker-… is locked by a running Worker, so that others notice at once if it dies.
 //   - x.db-guest exists while a virtual machine writes to the log in a directory of its host.
 //   - x.db-new exists only while Open is creating the log.

@@ -132,7 +132,8 @@ func checkNoLeftovers(path string, suffixes ...string) error {
 }
 
 // createFile creates a log unless another process has just done so. It builds the log under a
-// temporary name, so that a crash can't leave a partial one.
+// temporary name, so that a crash can't leave a partial one. Its lock creates the -acked file first,
+// which [Store.checkCopiedWhole] relies on.
 func createFile(ctx context.Context, path string) error {
 	lock := flock.New(path+ackedSuffix, flock.SetFlag(os.O_CREATE|os.O_RDWR|openNoFollow))
 	if _, err := lock.TryLockContext(ctx, 5*time.Millisecond); err != nil {
@@ -220,7 +221,7 @@ func (p position) encode() []byte {
 }
 
 // readAcked reads the position in the -acked file. It returns the zero position if the file is
-// missing or damaged, since that alone is no reason to refuse a log.
+// missing, empty or damaged.
 func readAcked(path string) (p position) {
 	text, _ := os.ReadFile(path + ackedSuffix)
 	_, _ = fmt.Sscanf(string(text), "%s %d", &p.logID, &p.commits)

@@ -34,7 +34,7 @@ import (
 //   - [store.ErrNotFound] if the file is missing and may not be created, or if leftover files show
 //     that there used to be a log at path.
 //   - [store.ErrWrongLog], [store.ErrVersion], [store.ErrCorrupt] or [store.ErrLogRegressed] if the
-//     existing file can't be used.
+//     existing file can't be used. That includes a log that was copied without its -acked file.
 //   - [store.ErrNotDurableEnough] if the log could be lost where it is: see the package's comment.
 //
 // By default, Open uses modernc.org/sqlite. Its connections have only the store's settings, and
@@ -76,7 +76,7 @@ func Open(ctx context.Context, path string, opts *Options) (_ *Store, err error)
 // of at most a second. Without a busy timeout, it returns an error. Without WAL mode or
 // synchronous=FULL, it returns [store.ErrNotDurableEnough], as does any later append that gets such
 // a connection. New also checks the database's files and directory in the same way as [Open], and
-// returns the same errors.
+// returns the same errors, except that it accepts a database without an -acked file.
 //
 // If no temporary directory is writable, as in a container with a read-only root file system, add
 // _pragma=temp_store(MEMORY). Otherwise large queries fail with "disk I/O error (6410)". mattn's
@@ -120,6 +120,9 @@ func (s *Store) abort(err error) error {
 
 // mayCreate reports whether the options allow a new log.
 func (s *Store) mayCreate() bool { return !s.opts.MustExist && !s.opts.ReadOnly }
+
+// isBorrowed reports whether the database is the program's own, which it has passed to [New].
+func (s *Store) isBorrowed() bool { return len(s.owned) == 0 }
 
 // openFile does the work of Open.
 func (s *Store) openFile(ctx context.Context, path string) (err error) {
@@ -330,7 +333,7 @@ const inDataSource = "in the data source name, so that every connection has it (
 
 // startWriter makes the store writable. at is the log's position.
 func (s *Store) startWriter(ctx context.Context, db *sql.DB, at position) (err error) {
-	w := &writer{pool: pool{db: db}, borrowed: len(s.owned) == 0, path: s.path, sharing: &s.sharing, logger: s.opts.Logger, position: at}
+	w := &writer{pool: pool{db: db}, borrowed: s.isBorrowed(), path: s.path, sharing: &s.sharing, logger: s.opts.Logger, position: at}
 	w.ackFailures = faillog.Log{Logger: s.opts.Logger, Message: "position of the log not recorded"}
 	w.wal.path = s.path
 	s.writer = w

@@ -235,7 +235,9 @@ func TestOpenOlderCopy(t *testing.T) {
 		require.ErrorIs(t, err, store.ErrLogRegressed)
 	}
 	require.NoError(t, os.Remove(path+"-acked"))
-	require.Len(t, load(t, open(t, path, nil), "job"), 10, "a deliberate restore works")
+	_, err = sqlitestore.Open(t.Context(), path, nil)
+	require.ErrorIs(t, err, store.ErrLogRegressed, "deleting the evidence isn't enough")
+	require.Len(t, load(t, open(t, path, &sqlitestore.Options{ReadOnly: true}), "job"), 10)
 }
 
 // shell runs SQL on a file as any SQLite shell would.

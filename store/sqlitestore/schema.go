@@ -118,6 +118,12 @@ func (s *Store) openLog(ctx context.Context) (at position, err error) {
 		return at, fmt.Errorf("%w, according to %s", err, s.path+ackedSuffix)
 	}
 
+	if types["intentlog_backup"] == "" {
+		if err := s.checkCopiedWhole(ctx); err != nil {
+			return at, err
+		}
+	}
+
 	if version < formatVersion {
 		if err := s.upgrade(ctx, version); err != nil {
 			return at, err

@@ -24,10 +24,11 @@ type Options struct {
 	// [store.ErrReadOnly].
 	ReadOnly bool
 
-	// UnsafeLocation accepts a log on a container's own file system, or below a mount point of
-	// /etc/fstab that isn't mounted. It also lets this process write while the log is open in a
-	// virtual machine. If the log is lost or damaged there, requests are sent again, so set it only
-	// if you know that the place lasts and that its file locks work.
+	// UnsafeLocation accepts a log on a container's own file system, an emptyDir or a tmpfs, or
+	// below a mount point of /etc/fstab that isn't mounted. It also accepts a log that was copied
+	// without its -acked file, such as a test's fixture, and lets this process write while the log
+	// is open in a virtual machine. If the log is lost, incomplete or damaged, requests are sent
+	// again, so set it only if you know that the place lasts and that its file locks work.
 	UnsafeLocation bool
 
 	// OnOutcome, if set, is called when an action is confirmed, rejected or abandoned. Use it to

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/intentlog/intentlog/internal/sqlstore"
 	"github.com/intentlog/intentlog/store"
 )
 
@@ -43,9 +44,10 @@ func (s *Store) upgrade(ctx context.Context, version int) error {
 		return errTooOld
 	}
 
-	if s.opts.ReadOnly {
-		return fmt.Errorf("%w: the log is in format %d, and this program reads %d, but opening it read-only doesn't upgrade it: "+
-			"read the upgrade steps in the changelog, and then start your upgraded program or run intentctl migrate", store.ErrVersion, version, formatVersion)
+	if s.opts.ReadOnly || sqlstore.PurposeOf(ctx) == sqlstore.Operate {
+		return fmt.Errorf("%w: the log is in format %d, and this version reads %d: use the version that your program runs; "+
+			"or read the upgrade steps in the changelog, and then start your upgraded program or run intentctl migrate, after which the older version can't open the log",
+			store.ErrVersion, version, formatVersion)
 	}
 
 	// Another process may be upgrading a large log, and hold the lock for longer than the busy

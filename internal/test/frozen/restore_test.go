@@ -6,6 +6,7 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"log/slog"
+	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -35,6 +36,7 @@ func loadSQLite(t *testing.T, r frozen.Release) (path string) {
 	_, err = db.ExecContext(t.Context(), "BEGIN;"+r.File(t, "sqlite.sql")+"COMMIT")
 	require.NoError(t, err)
 	require.NoError(t, db.Close())
+	require.NoError(t, os.WriteFile(path+"-acked", nil, 0o600)) // Every log has one, and the dump is complete.
 	return path
 }
 
