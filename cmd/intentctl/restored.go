@@ -36,7 +36,7 @@ promoted. Requests that look unsent may have been sent already, and a worker wou
  6. Start the workers and loops again. If the program saves a bookmark of the log, discard that first.`,
 		Example: "  intentctl restored\n  intentctl restored --yes",
 		RunE: t.run(func(ctx context.Context, _ []string) error {
-			err := t.withLog(ctx, writeIf(yes), func(log store.WorkerStore) error { return holdRestored(ctx, t, log, yes) })
+			err := t.withLog(ctx, restoreIf(yes), func(log store.WorkerStore) error { return holdRestored(ctx, t, log, yes) })
 			if err != nil {
 				return fmt.Errorf("%w\ndon't start a worker or a recovery loop until this command has succeeded", err)
 			}
