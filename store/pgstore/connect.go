@@ -114,10 +114,10 @@ func (s *Store) checkServer(ctx context.Context, c *pgx.Conn) error {
 	switch tooWeak := s.checkDurability(state); {
 	case server < oldestServer:
 		return fmt.Errorf("%w: the server runs PostgreSQL %d: upgrade it to %d or later", store.ErrVersion, server/10000, oldestServer/10000)
-	case needed > lastMigration:
-		return fmt.Errorf("%w: the log requires migration %d, this program supports %d: upgrade intentlog", store.ErrVersion, needed, lastMigration)
-	case version < lastMigration:
-		return fmt.Errorf("%w: the log has migration %d, this program needs %d: run intentctl migrate, or call pgstore.Migrate", store.ErrVersion, version, lastMigration)
+	case needed > newestMigration:
+		return fmt.Errorf("%w: the log requires migration %d, this program supports %d: upgrade intentlog", store.ErrVersion, needed, newestMigration)
+	case version < requiredMigration:
+		return fmt.Errorf("%w: the log has migration %d, this program needs %d: run intentctl migrate, or call pgstore.Migrate", store.ErrVersion, version, requiredMigration)
 	case standby && s.identity.Load() != nil:
 		// A standby answers during a switchover. Calls wait out an outage, but would give up on
 		// ErrReadOnly.

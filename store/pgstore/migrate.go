@@ -169,8 +169,8 @@ var ownerFunctions = []string{
 }
 
 // revokePublic repeats what the migrations do for ownerFunctions. A restore without privileges
-// gives PUBLIC its default right to call them, and the program would then send a read-only role's
-// requests.
+// gives PUBLIC its default right to call them. Until that is revoked, enqueue refuses every role
+// that can't append, even one that it was granted to.
 //
 // It checks before it revokes, so that a user other than the owner can still migrate a log that is
 // up to date. And it checks afterward, because that user's REVOKE would only draw a warning.

@@ -2,10 +2,13 @@ package pgstore_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	osexec "os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/jackc/pgx/v5"
@@ -17,6 +20,7 @@ import (
 	"github.com/intentlog/intentlog/recovery"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/pgstore"
+	"github.com/intentlog/intentlog/worker"
 )
 
 // These tests use PostgreSQL's own tools on a database that contains a log.
@@ -144,7 +148,6 @@ func TestMigrateAfterRestoreWithoutPrivileges(t *testing.T) {
 	to := s.Database(t, "UTF8")
 	reader := strings.Replace(to, "postgres@", "reader@", 1)
 	require.NoError(t, tool(t, "pg_restore", "--no-acl", "--dbname="+to, dump(t, from)))
-	exec(t, reader, "BEGIN; "+enqueueSQL+"; ROLLBACK")
 	require.ErrorContains(t, pgstore.Migrate(t.Context(), reader, asOther), "migrate as the function's owner")
 
 	require.NoError(t, pgstore.Migrate(t.Context(), to, asOwner))
@@ -157,6 +160,65 @@ func TestMigrateAfterRestoreWithoutPrivileges(t *testing.T) {
 	for _, url := range []string{reader, asRole(to)} {
 		require.NoError(t, pgstore.Migrate(t.Context(), url, asOther), "there is nothing left to do")
 	}
+}
+
+func TestEnqueueAfterRestoreWithoutPrivileges(t *testing.T) {
+	t.Parallel()
+	const grantSQL = `GRANT USAGE ON SCHEMA intentlog TO web; GRANT EXECUTE ON FUNCTION
+		intentlog.enqueue(text, text, text, text, text, text, jsonb, timestamptz),
+		intentlog.enqueue(text, text, text, text, text, jsonb, jsonb, timestamptz) TO web`
+	s := run(t)
+	from := s.URL("postgres")
+	exec(t, from, `CREATE ROLE "Reader" LOGIN IN ROLE pg_read_all_data; CREATE ROLE web LOGIN; CREATE ROLE gateway LOGIN NOINHERIT IN ROLE app`)
+	require.NoError(t, pgstore.Migrate(t.Context(), from, &pgstore.MigrateOptions{Role: role}))
+	exec(t, from, grantSQL)
+
+	to := s.Database(t, "UTF8")
+	require.NoError(t, tool(t, "pg_restore", "--no-acl", "--dbname="+to, dump(t, from)))
+
+	// enqueue calls both overloads as a user, who first switches to a role.
+	enqueue := func(user, role string) (errs []error) {
+		c := connect(t, strings.Replace(to, "postgres@", user+"@", 1))
+		texts(t, c, fmt.Sprintf("SELECT set_config('role', '%s', false)", role))
+		for _, typ := range []string{"text", "jsonb"} {
+			_, err := c.Exec(t.Context(), "SELECT intentlog.enqueue($1, 'pay', 'bank', 'POST', '/payouts', '{}'::"+typ+")", user+"/"+role+"/"+typ)
+			errs = append(errs, err)
+		}
+		return errs
+	}
+
+	var payouts atomic.Int32
+	w, err := worker.Open(t.Context(), open(t, to, pgstore.DefaultSchema), &worker.Options{Targets: intentlog.Targets{"bank": {
+		Send: func(context.Context, receipt.Request) (*receipt.Receipt, error) {
+			payouts.Add(1)
+			return nil, nil
+		},
+	}}})
+	require.NoError(t, err)
+	defer w.Close()
+	send := func() int {
+		_, err := w.RunOnce(t.Context())
+		require.NoError(t, err)
+		return int(payouts.Swap(0))
+	}
+
+	exec(t, to, grantSQL)
+	refused := slices.Concat(enqueue("Reader", "none"), enqueue("postgres", "Reader"), enqueue("web", "none"))
+	require.Zero(t, send())
+	for _, err := range refused {
+		require.ErrorContains(t, err, "run intentctl migrate as its owner")
+		require.ErrorContains(t, err, "SQLSTATE 42501")
+	}
+
+	exec(t, to, pgstore.Grants("", role, false))
+	require.NoError(t, errors.Join(slices.Concat(enqueue("postgres", "none"), enqueue(role, "none"), enqueue("gateway", role))...))
+	require.Equal(t, 6, send())
+
+	require.NoError(t, pgstore.Migrate(t.Context(), to, nil))
+	exec(t, to, grantSQL)
+	require.NoError(t, errors.Join(enqueue("web", "none")...))
+	require.ErrorContains(t, errors.Join(enqueue("Reader", "none")...), "permission denied")
+	require.Equal(t, 2, send())
 }
 
 func TestDataCopiedIntoMigratedLog(t *testing.T) {

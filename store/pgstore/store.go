@@ -20,9 +20,16 @@ import (
 )
 
 const (
-	lastMigration = 7      // the schema version that this package needs
-	oldestServer  = 140000 // in the format of server_version_num
+	// requiredMigration is the oldest version of the schema that [Open] accepts. Raise it only if
+	// this package can't work without a later migration, because every user must then migrate
+	// before deploying.
+	requiredMigration = 7
+
+	oldestServer = 140000 // in the format of server_version_num
 )
+
+// newestMigration is the version of the schema that [Migrate] creates.
+var newestMigration = len(Migrations(DefaultSchema))
 
 // Store is an open log. It is safe for concurrent use, and many processes may share one log.
 type Store struct {

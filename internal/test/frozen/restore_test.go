@@ -62,7 +62,7 @@ func execSQL(t *testing.T, url, sql string, args ...any) {
 	require.NoError(t, err)
 }
 
-// loadPostgres loads the dump into the schema of its release, and then upgrades that schema.
+// loadPostgres loads the dump into the schema of its release.
 func loadPostgres(t *testing.T, r frozen.Release) (url string) {
 	url = pgtest.Shared(t).Database(t, "UTF8")
 
@@ -72,8 +72,6 @@ func loadPostgres(t *testing.T, r frozen.Release) (url string) {
 		execSQL(t, url, m.SQL)
 	}
 	execSQL(t, url, r.File(t, "postgres.sql"))
-
-	require.NoError(t, pgstore.Migrate(t.Context(), url, nil))
 	return url
 }
 
