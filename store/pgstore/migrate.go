@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"path"
 	"strings"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
@@ -39,8 +40,8 @@ type Migration struct {
 // [DefaultSchema].
 //
 // Use it instead of Migrate if you manage your schema with golang-migrate, goose or Atlas, and
-// apply [Grants] afterward. The command intentctl migrate --dir adds the same files to a folder of
-// migrations.
+// apply [Grants] afterward. Set lock_timeout in that tool, as Migrate does. The command intentctl
+// migrate --dir adds the same files to a folder of migrations.
 func Migrations(schema string) []Migration {
 	schema = cmp.Or(schema, DefaultSchema)
 	names, err := fs.Glob(migrations, "migrations/*.sql") // in order
@@ -99,6 +100,11 @@ GRANT UPDATE (deleted_ms) ON {schema}.log TO {role};
 // Call it when you deploy, as a user who may create tables; workers don't need that privilege. It
 // is safe to call repeatedly, and concurrent calls run one at a time.
 //
+// Appends can be blocked while Migrate waits for a lock, for example on a view that a report is
+// reading. So it waits at most 3 seconds, unless you have set lock_timeout. It then changes nothing,
+// and returns an error that names the lock's holder and wraps a pgconn.PgError with the code 55P03.
+// Call it again later. The wait for a concurrent call has no limit.
+//
 // Each call revokes EXECUTE on the SQL function enqueue from PUBLIC, and fails if it can't. A
 // restore with --no-acl gives PUBLIC that right, so call Migrate afterward, as the owner and with
 // your usual options. Then repeat your own grants to other roles.
@@ -127,37 +133,50 @@ func migrate(ctx context.Context, url string, o *MigrateOptions) (err error) {
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, conn.Close(context.WithoutCancel(ctx))) }()
+	defer func() { err = errors.Join(err, closeAndCancel(ctx, conn)) }()
+
 	return pgx.BeginTxFunc(ctx, conn, pgx.TxOptions{IsoLevel: pgx.ReadCommitted}, func(tx pgx.Tx) error {
-		// Serialize concurrent migrations of this schema until the transaction ends.
-		if _, err := tx.Exec(ctx, "SELECT pg_advisory_xact_lock(hashtextextended('intentlog/' || $1, 0))", o.Schema); err != nil {
-			return err
-		}
-
-		done, err := applied(ctx, tx, o.Schema)
-		if err != nil {
-			return err
-		}
-
-		steps := Migrations(o.Schema)
-		for _, m := range steps[min(done, len(steps)):] { // a newer release may have applied more than we know
-			switch _, err := tx.Exec(ctx, m.SQL, pgx.QueryExecModeSimpleProtocol); {
-			case hasCode(err, tooOld):
-				return errTooOld
-			case err != nil:
-				return fmt.Errorf("%s: %w", m.Name, err)
-			}
-		}
-		if err := revokePublic(ctx, tx, o.Schema); err != nil {
-			return err
-		}
-
-		if o.Role == "" {
-			return nil
-		}
-		_, err = tx.Exec(ctx, Grants(o.Schema, o.Role, o.Delete), pgx.QueryExecModeSimpleProtocol)
-		return err
+		return withMigrationLock(ctx, tx, o.Schema, func() error { return migrateLocked(ctx, tx, o) })
 	})
+}
+
+// closeAndCancel closes conn. If a context has interrupted its statement, pgx asks the server to
+// cancel that in the background. A process that exited before then, as after Ctrl-C, would leave
+// the statement running with its locks.
+func closeAndCancel(ctx context.Context, conn *pgx.Conn) error {
+	err := conn.Close(context.WithoutCancel(ctx))
+	select {
+	case <-conn.PgConn().CleanupDone():
+	case <-time.After(time.Second):
+	}
+	return err
+}
+
+// migrateLocked applies the missing migrations, and sets the privileges.
+func migrateLocked(ctx context.Context, tx pgx.Tx, o *MigrateOptions) error {
+	done, err := applied(ctx, tx, o.Schema)
+	if err != nil {
+		return err
+	}
+
+	steps := Migrations(o.Schema)
+	for _, m := range steps[min(done, len(steps)):] { // a newer release may have applied more than we know
+		switch _, err := tx.Exec(ctx, m.SQL, pgx.QueryExecModeSimpleProtocol); {
+		case hasCode(err, tooOld):
+			return errTooOld
+		case err != nil:
+			return fmt.Errorf("%s: %w", m.Name, err)
+		}
+	}
+	if err := revokePublic(ctx, tx, o.Schema); err != nil {
+		return err
+	}
+
+	if o.Role == "" {
+		return nil
+	}
+	_, err = tx.Exec(ctx, Grants(o.Schema, o.Role, o.Delete), pgx.QueryExecModeSimpleProtocol)
+	return err
 }
 
 // ownerFunctions are the functions that run with the rights of their owner.
