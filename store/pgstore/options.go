@@ -71,9 +71,10 @@ type Options struct {
 	// ctx is not the context of the call that recorded the outcome, and has none of its values. If
 	// you use row-level security, and a hook of your pool takes the tenant from the context, set
 	// the tenant in tx yourself, in every call. If an UPDATE matches no row, and row-level security
-	// hides its whole table, the call fails and the outcome is kept. So if a tenant may have no
-	// rows in a table, select first. An UPDATE isn't checked if it goes through a view or a
-	// function, or if it is sent together with a later SELECT or SET.
+	// hides its whole table, the call fails and the outcome is kept, unless another of its UPDATEs
+	// matched a row in a table with row-level security. This check misses a table with any visible
+	// row, MERGE, DELETE, and an UPDATE that is inside WITH, goes through a view or a function, or
+	// is sent together with a later SELECT or SET.
 	//
 	// tx uses the settings of your URL or pool, at the read committed isolation level. Outcomes of
 	// several jobs may share it, each under its own savepoint, so a SET LOCAL can outlast the call.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/jackc/pgx/v5"
@@ -12,13 +13,17 @@ import (
 
 // OnOutcome doesn't get its caller's context, so a pool hook that takes the tenant from there sets
 // none. Under row-level security, an UPDATE then succeeds without matching a row, and the outcome
-// would count as delivered. This file detects that.
+// would count as delivered. This file detects that. A table also looks hidden to a tenant that has
+// no rows in it, so an UPDATE that matches a row of any secured table shows that the tenant is set.
 
 // updateWatch holds what is known about the statements of one call of OnOutcome.
 type updateWatch struct {
 	sql       string   // the statement that is running
-	unchecked []string // UPDATEs that have matched no row
-	err       error    // set once the call has failed
+	unmatched []string // unchecked UPDATEs that have matched no row
+	matched   []string // unchecked UPDATEs that have matched a row
+	hidden    string   // a table that was hidden from an UPDATE
+	hasTenant bool     // an UPDATE has matched a row of a secured table
+	err       error    // set if a check has failed
 }
 
 const updateWatchKey = "intentlog updates"
@@ -34,7 +39,11 @@ func watchUpdates(conn *pgx.Conn, fn func() error) error {
 	if err := fn(); err != nil {
 		return err
 	}
-	return watch.err
+	if watch.err != nil || watch.hidden == "" || watch.hasTenant {
+		return watch.err
+	}
+	return fmt.Errorf("an UPDATE of %s matched no row, and row-level security hides that whole table: set the tenant in OnOutcome's transaction; "+
+		"if it is set, also update a row that the tenant always has, such as the order, in a statement of its own", watch.hidden)
 }
 
 // updateTracer feeds the updateWatch of a connection, if it has one. Unlike a wrapper of the
@@ -81,21 +90,36 @@ func (updateTracer) TraceBatchEnd(ctx context.Context, conn *pgx.Conn, _ pgx.Tra
 func (w *updateWatch) note(sql string, tag pgconn.CommandTag) {
 	switch {
 	case tag.Update() && tag.RowsAffected() == 0:
-		w.unchecked = append(w.unchecked, sql)
-	case !tag.Update() && !tag.Insert() && !tag.Delete():
+		w.unmatched = append(w.unmatched, sql)
+	case tag.Update():
+		if !slices.Contains(w.matched, sql) {
+			w.matched = append(w.matched, sql)
+		}
+	case !tag.Insert() && !tag.Delete():
 		// A batch can only be checked at its end, and this statement may have changed the tenant.
-		w.unchecked = nil
+		w.unmatched = nil
 	}
 }
 
-// check fails the call if row-level security hides a table of the UPDATEs that matched no row.
+// check examines the UPDATEs that were noted. Those that matched a row only matter once a table has
+// turned out to be hidden, so they cost the ordinary call no query.
 func (w *updateWatch) check(ctx context.Context, conn *pgconn.PgConn) {
-	for _, sql := range w.unchecked {
-		if w.err == nil {
-			w.err = checkUpdate(ctx, conn, sql)
+	for _, sql := range w.unmatched {
+		if w.err == nil && w.hidden == "" {
+			w.hidden, w.err = hiddenTable(ctx, conn, sql)
 		}
 	}
-	w.unchecked = nil
+	w.unmatched = nil
+	if w.hidden == "" {
+		return
+	}
+
+	for _, sql := range w.matched {
+		if w.err == nil && !w.hasTenant {
+			w.hasTenant, w.err = updatesSecuredTable(ctx, conn, sql)
+		}
+	}
+	w.matched = nil
 }
 
 const (
@@ -106,13 +130,40 @@ const (
 WHERE pg_catalog.row_security_active(t::oid) AND pg_catalog.has_any_column_privilege(t::oid, 'SELECT')`
 )
 
-// checkUpdate returns an error if sql updates a table that row-level security hides completely.
-func checkUpdate(ctx context.Context, conn *pgconn.PgConn, sql string) error {
+// hiddenTable returns a table that sql updates and that row-level security hides completely, or ""
+// if there is none.
+func hiddenTable(ctx context.Context, conn *pgconn.PgConn, sql string) (string, error) {
+	tables, err := securedTables(ctx, conn, sql)
+	if err != nil {
+		return "", err
+	}
+
+	for _, table := range tables {
+		if table == "" {
+			continue
+		}
+		if visible, err := queryText(ctx, conn, "SELECT 1 FROM "+table+" LIMIT 1"); err != nil || visible == "" {
+			return table, err
+		}
+	}
+	return "", nil
+}
+
+// updatesSecuredTable reports whether the rows that the server has counted for sql are in a table
+// with row-level security. They are those of its last UPDATE: earlier ones are inside WITH, or are
+// statements of their own.
+func updatesSecuredTable(ctx context.Context, conn *pgconn.PgConn, sql string) (bool, error) {
+	tables, err := securedTables(ctx, conn, sql)
+	return len(tables) > 0 && tables[len(tables)-1] != "", err
+}
+
+// securedTables returns the table of each UPDATE in sql, or "" for one without row-level security.
+func securedTables(ctx context.Context, conn *pgconn.PgConn, sql string) (tables []string, _ error) {
 	names := updatedTables(sql)
 	if len(names) == 0 { // pgx also accepts the name of a prepared statement
 		prepared, err := queryText(ctx, conn, preparedSQL, []byte(sql))
 		if err != nil {
-			return err
+			return nil, err
 		}
 		names = updatedTables(prepared)
 	}
@@ -120,22 +171,11 @@ func checkUpdate(ctx context.Context, conn *pgconn.PgConn, sql string) error {
 	for _, name := range names {
 		table, err := queryText(ctx, conn, securedSQL, []byte(name))
 		if err != nil {
-			return err
+			return nil, err
 		}
-		if table == "" {
-			continue
-		}
-
-		visible, err := queryText(ctx, conn, "SELECT 1 FROM "+table+" LIMIT 1")
-		if err != nil {
-			return err
-		}
-		if visible == "" {
-			return fmt.Errorf("an UPDATE of %s matched no row, and row-level security hides that whole table: set the tenant in OnOutcome's transaction; "+
-				"if a tenant may have no rows there, select first, and update only what you find", table)
-		}
+		tables = append(tables, table)
 	}
-	return nil
+	return tables, nil
 }
 
 // queryText returns the first value of a query, or "" if it has no rows. It bypasses the

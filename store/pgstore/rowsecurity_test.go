@@ -22,11 +22,16 @@ const (
 	ordersSQL = `CREATE TABLE @."Or""ders" (id text, tenant text, paid boolean);
 INSERT INTO @."Or""ders" SELECT 'job-' || n, 'acme', false FROM generate_series(0, 9) n;
 CREATE TABLE @.plain (id text, note text);
-GRANT ALL ON @."Or""ders", @.plain TO app;
+CREATE TABLE @.reminders (id text, tenant text);
+INSERT INTO @.reminders VALUES ('job-0', 'globex');
+GRANT ALL ON @."Or""ders", @.plain, @.reminders TO app;
+ALTER TABLE @.reminders ENABLE ROW LEVEL SECURITY;
+CREATE POLICY own ON @.reminders USING (tenant = current_setting('app.tenant', true));
 ALTER TABLE @."Or""ders" ENABLE ROW LEVEL SECURITY;
 CREATE POLICY own ON @."Or""ders" USING (tenant = current_setting('app.tenant', true))`
 
 	markPaidSQL = `UPDATE @."Or""ders" SET paid = true WHERE id = $1 AND NOT paid`
+	remindSQL   = `UPDATE @.reminders SET id = NULL WHERE id = $1`
 	setTenant   = `SET LOCAL app.tenant = 'acme'`
 	resetTenant = `SET LOCAL app.tenant = ''`
 )
@@ -78,12 +83,13 @@ func TestOnOutcomeUnderRowSecurity(t *testing.T) {
 			kept := shop.deliver(t, update)
 			require.Len(t, kept, 10)
 			require.Contains(t, kept[0].LastError, "row-level security hides that whole table")
-			require.Contains(t, kept[0].LastError, "select first")
+			require.NotContains(t, kept[0].LastError, "select")
 
-			// The second update matches no row, and the tenant is gone when the call returns.
+			// The second update matches no row, the tenant has no reminders, and it is gone when the
+			// call returns.
 			require.Empty(t, shop.deliver(t, func(ctx context.Context, tx pgx.Tx, o store.Outcome) error {
 				_, setErr := tx.Exec(ctx, setTenant)
-				updateErr := errors.Join(update(ctx, tx, o), update(ctx, tx, o))
+				updateErr := errors.Join(update(ctx, tx, o), update(ctx, tx, o), viaExec(ctx, tx, shop.sql(remindSQL), o.Job))
 				_, resetErr := tx.Exec(ctx, resetTenant)
 				return errors.Join(setErr, updateErr, resetErr)
 			}))
@@ -96,7 +102,7 @@ func TestOnOutcomeUpdatesThatMatchNothing(t *testing.T) {
 	t.Parallel()
 	for name, statements := range map[string][]string{
 		"no row security":  {`UPDATE @.plain SET note = 'update @."Or""ders" set'`},
-		"select first":     {`SELECT FROM @."Or""ders" FOR UPDATE`},
+		"locking select":   {`SELECT FROM @."Or""ders" FOR UPDATE`},
 		"reset in a batch": {setTenant, `UPDATE @."Or""ders" SET paid = true WHERE false`, resetTenant},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -108,6 +114,38 @@ func TestOnOutcomeUpdatesThatMatchNothing(t *testing.T) {
 				}
 				return tx.SendBatch(ctx, &batch).Close()
 			}))
+		})
+	}
+}
+
+func TestOnOutcomeWithTableWithoutTenantsRows(t *testing.T) {
+	t.Parallel()
+	const (
+		setSQL   = `SELECT set_config('app.tenant', 'acme', true), $1::text`
+		plainSQL = `UPDATE @.plain SET note = $1`
+	)
+	for name, c := range map[string]struct {
+		statements []string
+		kept       int
+	}{
+		"order first":       {[]string{setSQL, markPaidSQL, remindSQL}, 0},
+		"reminders first":   {[]string{setSQL, remindSQL, markPaidSQL}, 0},
+		"only reminders":    {[]string{setSQL, remindSQL}, 10},
+		"no tenant":         {[]string{markPaidSQL, remindSQL}, 10},
+		"unsecured match":   {[]string{plainSQL, markPaidSQL, plainSQL}, 10},
+		"order inside WITH": {[]string{"WITH o AS (" + markPaidSQL + ") " + plainSQL, remindSQL}, 10},
+		"in one statement":  {[]string{setSQL, "WITH o AS (" + markPaidSQL + ") " + remindSQL}, 10},
+	} {
+		t.Run(name, func(t *testing.T) {
+			shop := newTenantShop(t)
+			exec(t, shop.url, shop.sql("INSERT INTO @.plain VALUES ('totals')"))
+			require.Len(t, shop.deliver(t, func(ctx context.Context, tx pgx.Tx, o store.Outcome) (err error) {
+				for _, sql := range c.statements {
+					err = errors.Join(err, viaExec(ctx, tx, shop.sql(sql), o.Job))
+				}
+				return err
+			}), c.kept)
+			require.Len(t, texts(t, connect(t, shop.url), shop.sql(`SELECT id FROM @."Or""ders" WHERE NOT paid`)), c.kept)
 		})
 	}
 }
