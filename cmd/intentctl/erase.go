@@ -1,11 +1,13 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"time"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/spf13/cobra"
 
 	"github.com/intentlog/intentlog/internal/engine"
@@ -13,6 +15,7 @@ import (
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/storeadmin"
 	"github.com/intentlog/intentlog/store"
+	"github.com/intentlog/intentlog/store/pgstore"
 )
 
 func eraseCommand(t *tool) *cobra.Command {
@@ -26,6 +29,9 @@ func eraseCommand(t *tool) *cobra.Command {
 The paths, headers, bodies, messages, reasons and computed values are removed, which can't be undone.
 Each action keeps its ID, idempotency key, target, digest, outcome, reference and times, and who
 decided it. If the program submits the job again, it gets the outcome, and nothing is sent.
+
+On PostgreSQL, run VACUUM FULL ANALYZE afterward. Until then, the data remains in the table's files,
+and in the planner's statistics.
 
 A job can be erased about a minute after its last event. A log on Fluss can't be erased.`,
 		Example: "  intentctl erase order-1700\n  intentctl erase order-1700 --yes\n  intentctl erase --older 90d --yes",
@@ -71,17 +77,31 @@ func eraseJobs(ctx context.Context, t *tool, log store.WorkerStore, jobs []strin
 	}
 
 	var errs []error
+	erased := false
 	for _, timeline := range timelines {
 		switch hadData, err := eraseJob(ctx, log, timeline.ID, time.Time{}); {
 		case err != nil:
 			errs = append(errs, removalError(err, timeline, "erase"))
 		case hadData:
+			erased = true
 			t.printf("%s  The job's data is erased.\n", timeline.ID)
 		default:
 			t.printf("%s  The job has no data to erase.\n", timeline.ID)
 		}
 	}
+	if erased {
+		adviseVacuum(t)
+	}
 	return errors.Join(errs...)
+}
+
+// adviseVacuum says how to remove the copies that PostgreSQL keeps of erased data. Without ANALYZE,
+// the view pg_stats would keep showing its samples of whole requests.
+func adviseVacuum(t *tool) {
+	if t.log.isPostgres() {
+		table := pgx.Identifier{cmp.Or(t.log.schema, pgstore.DefaultSchema), "job_events"}.Sanitize()
+		t.printf("The server still has copies. To remove them, run this as the table's owner; the log is blocked meanwhile:\n  VACUUM FULL ANALYZE %s;\n", table)
+	}
 }
 
 // eraseOld erases the jobs that ended before the cutoff. A job that can't be erased doesn't keep
@@ -114,6 +134,9 @@ func eraseOld(ctx context.Context, t *tool, log store.WorkerStore, cutoff time.T
 
 	erased, err := eraseEach(ctx, t, log, jobs, cutoff)
 	t.printf("%s erased.\n", explain.Count(erased, "job was", "jobs were"))
+	if erased > 0 {
+		adviseVacuum(t)
+	}
 	return errors.Join(append(errs, err)...)
 }
 

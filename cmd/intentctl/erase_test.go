@@ -462,6 +462,34 @@ func TestRemoveDamagedJob(t *testing.T) {
 	})
 }
 
+func TestEraseThenVacuum(t *testing.T) {
+	eachErasable(t, func(t *testing.T, e *erasable) {
+		for i := range 25 {
+			e.book(fmt.Sprint("invoice-", i), fmt.Sprint("/invoices/", i))
+		}
+		e.age()
+		if e.isSQLite() {
+			require.NotContains(t, e.ctl(exitOK, "erase", "--older", "90s", "--yes"), "VACUUM")
+			return
+		}
+
+		hasSamples := func() (yes bool) {
+			require.NoError(t, e.db.QueryRow(`SELECT EXISTS (SELECT FROM pg_stats WHERE schemaname = 'intentlog'
+				AND strpos(concat(histogram_bounds, most_common_vals), encode($1, 'hex')) > 0)`, []byte(personal)).Scan(&yes))
+			return yes
+		}
+		e.exec("ALTER TABLE intentlog.job_events SET (autovacuum_enabled = false); ANALYZE")
+
+		const advice = `VACUUM FULL ANALYZE "intentlog"."job_events";`
+		require.NotContains(t, e.ctl(exitOK, "erase", "invoice-0"), advice)
+		require.Contains(t, e.ctl(exitOK, "erase", "invoice-0", "--yes"), advice)
+		require.Contains(t, e.ctl(exitOK, "erase", "--older", "90s", "--yes"), advice)
+		require.True(t, hasSamples())
+		e.exec(advice)
+		require.False(t, hasSamples())
+	})
+}
+
 func TestEraseOnFluss(t *testing.T) {
 	require.Contains(t, runAt(t, "fluss://127.0.0.1:1", exitFailure, "erase", "paid", "--yes"), "Fluss can't be erased")
 }
