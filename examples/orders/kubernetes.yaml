@@ -6,7 +6,7 @@ metadata: {name: shop-migrate-v1}
 spec:
   template:
     spec:
-      restartPolicy: OnFailure
+      restartPolicy: OnFailure # A migration fails if it has to wait long for a lock.
       containers:
         - name: migrate
           image: shop:v1

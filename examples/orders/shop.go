@@ -136,6 +136,9 @@ func checkSame(ctx context.Context, tx *sql.Tx, o order) error {
 // both changes are made together, and only once.
 //
 // A charge that is held or pending has no outcome yet, so its order stays in the state "placed".
+//
+// An order's ID is also its job's, because place refuses one that isn't a valid job ID. If you
+// convert yours with intent.ID, save the result in a column, and compare out.Job with that.
 func handleOutcome(ctx context.Context, tx pgx.Tx, out store.Outcome) error {
 	switch {
 	case out.Name != "charge", out.State == store.OutcomeAbandoned: // An abandoned charge is neither paid nor declined.

@@ -2,10 +2,14 @@ package pgstore_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"log/slog"
 	"os"
+	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
@@ -18,8 +22,16 @@ func Example() {
 	url := os.Getenv("DATABASE_URL")
 
 	// Migrate needs a user who may create tables. In production, call it when you deploy.
-	if err := pgstore.Migrate(ctx, url, nil); err != nil {
-		panic(err)
+	for {
+		err := pgstore.Migrate(ctx, url, nil)
+		if err == nil {
+			break
+		}
+		if e, ok := errors.AsType[*pgconn.PgError](err); !ok || e.Code != "55P03" {
+			panic(err)
+		}
+		slog.Warn("the log is locked; migrating again soon", "error", err)
+		time.Sleep(30 * time.Second)
 	}
 
 	log, err := pgstore.Open(ctx, url, nil)

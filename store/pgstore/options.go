@@ -51,13 +51,14 @@ type Options struct {
 	AllowRegressed bool
 
 	// OnOutcome, if set, is called when an action is confirmed, rejected or abandoned. Use it to
-	// keep your own tables in step with the log:
+	// keep your own tables in step with the log. Here, the column job holds the ID under which the
+	// order was sent, such as intent.ID(orderID), which can differ from the order's own ID:
 	//
 	//	OnOutcome: func(ctx context.Context, tx pgx.Tx, o store.Outcome) error {
 	//		if o.Name != "charge" || o.State != store.OutcomeConfirmed {
 	//			return nil
 	//		}
-	//		_, err := tx.Exec(ctx, "UPDATE orders SET paid = true WHERE id = $1", o.Job)
+	//		_, err := tx.Exec(ctx, "UPDATE orders SET paid = true WHERE job = $1", o.Job)
 	//		return err
 	//	},
 	//

@@ -32,13 +32,14 @@ type Options struct {
 	UnsafeLocation bool
 
 	// OnOutcome, if set, is called when an action is confirmed, rejected or abandoned. Use it to
-	// keep your own tables in step with the log:
+	// keep your own tables in step with the log. Here, the column job holds the ID under which the
+	// order was sent, such as intent.ID(orderID), which can differ from the order's own ID:
 	//
 	//	OnOutcome: func(ctx context.Context, tx *sql.Tx, o store.Outcome) error {
 	//		if o.Name != "charge" || o.State != store.OutcomeConfirmed {
 	//			return nil
 	//		}
-	//		_, err := tx.ExecContext(ctx, "UPDATE orders SET paid = true WHERE id = ?", o.Job)
+	//		_, err := tx.ExecContext(ctx, "UPDATE orders SET paid = true WHERE job = ?", o.Job)
 	//		return err
 	//	},
 	//
