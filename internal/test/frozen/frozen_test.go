@@ -22,7 +22,6 @@ import (
 	_ "github.com/intentlog/intentlog/internal/test/quiet"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
-	"github.com/intentlog/intentlog/store/pgstore"
 	"github.com/intentlog/intentlog/store/sqlitestore"
 	"github.com/intentlog/intentlog/worker"
 )
@@ -67,11 +66,8 @@ func TestPostgres(t *testing.T) {
 	t.Parallel()
 	for _, r := range frozen.Releases(t) {
 		t.Run(string(r), func(t *testing.T) {
-			url := loadPostgres(t, r)
-			require.NoError(t, pgstore.Migrate(t.Context(), url, nil))
-
 			var outcomes deliveries
-			checkSQL(t, r, openPostgres(t, url, outcomes.add), &outcomes)
+			checkSQL(t, r, openPostgres(t, loadPostgres(t, r), outcomes.add), &outcomes)
 		})
 	}
 }
@@ -81,7 +77,7 @@ func TestPostgresWithoutMigrating(t *testing.T) {
 	t.Parallel()
 	const r = frozen.Release("v0.4.0")
 	var outcomes deliveries
-	checkSQL(t, r, openPostgres(t, loadPostgres(t, r), outcomes.add), &outcomes)
+	checkSQL(t, r, openPostgres(t, loadPostgresAsReleased(t, r), outcomes.add), &outcomes)
 }
 
 func TestFluss(t *testing.T) {

@@ -62,8 +62,14 @@ func execSQL(t *testing.T, url, sql string, args ...any) {
 	require.NoError(t, err)
 }
 
-// loadPostgres loads the dump into the schema of its release.
+// loadPostgres loads the dump into the schema of its release, and then upgrades that schema.
 func loadPostgres(t *testing.T, r frozen.Release) (url string) {
+	url = loadPostgresAsReleased(t, r)
+	require.NoError(t, pgstore.Migrate(t.Context(), url, nil))
+	return url
+}
+
+func loadPostgresAsReleased(t *testing.T, r frozen.Release) (url string) {
 	url = pgtest.Shared(t).Database(t, "UTF8")
 
 	// TestReleasedSchemas checks that these migrations are still the released ones.
