@@ -9,8 +9,8 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// migrateLockTimeout limits a migration's wait for a lock. Appends queue up behind it meanwhile, and
-// behind the locks that it already holds.
+// migrateLockTimeout limits a migration's wait for a lock. Appends queue up behind it meanwhile,
+// and behind the locks that it already holds.
 const migrateLockTimeout = 3 * time.Second
 
 // A zero in the server's configuration file doesn't count as the user's choice, because generated

@@ -11,14 +11,15 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/stretchr/testify/require"
 
+	"github.com/intentlog/intentlog/internal/test/pgtest"
 	"github.com/intentlog/intentlog/store/pgstore"
 )
 
 // logWithReport returns the superuser's URL of a log at migration 5, which role owns. A report has
 // read the view that migration 7 replaces, and its transaction is still open. Migration 6 blocks
 // appends from its start until the commit.
-func logWithReport(t *testing.T) (url string, report *pgx.Conn) {
-	url = share(t).Database(t, "UTF8")
+func logWithReport(t *testing.T, s *pgtest.Server) (url string, report *pgx.Conn) {
+	url = s.Database(t, "UTF8")
 	exec(t, url, "CREATE SCHEMA intentlog AUTHORIZATION "+role)
 	for _, m := range pgstore.Migrations("")[1:5] {
 		exec(t, asRole(url), m.SQL)
@@ -48,7 +49,7 @@ const appendSQL = `SET lock_timeout = '30s'; SELECT intentlog.enqueue('order', '
 
 func TestMigrateGivesWayToReader(t *testing.T) {
 	t.Parallel()
-	url, report := logWithReport(t)
+	url, report := logWithReport(t, run(t, "lock_timeout = 0")) // as in a generated file
 	other := connect(t, url+"&application_name=harmless")
 	_, err := other.Exec(t.Context(), "BEGIN; SELECT FROM intentlog.jobs")
 	require.NoError(t, err)
@@ -77,7 +78,7 @@ func TestMigrateWaitsLonger(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			url, holder := logWithReport(t)
+			url, holder := logWithReport(t, share(t))
 			_, err := holder.Exec(t.Context(), c.holderSQL)
 			require.NoError(t, err)
 

@@ -132,8 +132,8 @@ func checkNoLeftovers(path string, suffixes ...string) error {
 }
 
 // createFile creates a log unless another process has just done so. It builds the log under a
-// temporary name, so that a crash can't leave a partial one. Its lock creates the -acked file first,
-// which [Store.checkCopiedWhole] relies on.
+// temporary name, so that a crash can't leave a partial one. Its lock creates the -acked file
+// first, which [Store.checkCopiedWhole] relies on.
 func createFile(ctx context.Context, path string) error {
 	lock := flock.New(path+ackedSuffix, flock.SetFlag(os.O_CREATE|os.O_RDWR|openNoFollow))
 	if _, err := lock.TryLockContext(ctx, 5*time.Millisecond); err != nil {

@@ -1,9 +1,9 @@
 -- +goose Up
--- A restore with --no-acl gives PUBLIC its default right to call enqueue, which runs with the rights
--- of its owner. Until that is revoked, both overloads refuse a caller who couldn't append anyway.
+-- A restore with --no-acl gives PUBLIC its default right to call enqueue, which runs with the
+-- rights of its owner. Until that is revoked, both overloads refuse a caller who can't append.
 --
--- current_user is the owner here, so the caller is the role of SET ROLE, or else the session's user.
--- The check isn't a function of its own, which would need the same owner and grants as these.
+-- current_user is the owner here, so the caller is the role of SET ROLE, or else the session's
+-- user. The check isn't a function of its own, which would need the same owner as these.
 
 -- +goose StatementBegin
 CREATE OR REPLACE FUNCTION intentlog.enqueue(job text, action text, target text, method text, path text, body text DEFAULT '', headers jsonb DEFAULT '{}',
