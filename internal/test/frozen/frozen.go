@@ -20,7 +20,7 @@
 //
 // To freeze a new release, add any new event types and keys to the jobs in scenario_test.go, run
 //
-//	go test ./internal/test/frozen -run TestFreeze -release v0.5.0
+//	go test ./internal/test/frozen -run TestFreeze -release v0.6.0
 //
 // and review the new state.txt and continued.txt before you commit them.
 package frozen

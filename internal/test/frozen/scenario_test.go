@@ -145,7 +145,7 @@ func scenario(t *testing.T) []*job {
 
 	everyTerm := history.Terms{
 		Key: "key-1", KeyHeader: "X-Request-Id", KeyTTL: 24 * time.Hour, Margin: time.Hour, Settles: time.Minute,
-		Replays: true, Repeatable: true, Judged: true,
+		Replays: true, Repeatable: true, Judged: true, TestHost: "sandbox",
 	}
 	everyLine := charge(everyTerm)
 	everyLine.Header = http.Header{"Content-Type": {"application/octet-stream"}}
@@ -214,6 +214,9 @@ func scenario(t *testing.T) []*job {
 		sent("send-released-unsent", none).claim(history.Claim{Unsent: true}),
 		sent("send-retry-allowed", none).held(unknown).
 			decide(history.Resolution{Decision: history.Retry, By: "ada", Reason: "not on the statement"}),
+		sent("send-left-sandbox", history.Terms{TestHost: "sandbox"}).
+			held(history.Hold{Reason: receipt.ReasonUnknownTarget, Unsent: true, WaitMS: 5000, LeftSandbox: true}).
+			decide(history.Resolution{Decision: history.Retry, By: "ada", Reason: "a real order"}),
 		sent("send-throttled", none).held(history.Hold{
 			Reason: receipt.ReasonThrottled, Unsent: true, WaitMS: 2000, RetryAfterMS: 2000, ResponseDoc: history.ResponseDoc{Code: 429, Omitted: true},
 		}),
@@ -236,6 +239,8 @@ func scenario(t *testing.T) []*job {
 			}),
 		sent("keep-contradicted", none).reject(declined).claim(history.Claim{}).
 			held(history.Hold{Reason: receipt.ReasonContradicted, From: history.FromReport, Reference: "ch_2", Manual: true}),
+		sent("keep-unjudged", none).receipt(store.ActionConfirmed, created).erase().claim(history.Claim{}).
+			held(history.Hold{Reason: receipt.ReasonDuplicateEffect, From: history.FromReport, Unjudged: intent.Digest(nil), Manual: true}),
 		sent("keep-duplicate", none).receipt(store.ActionConfirmed, created).claim(history.Claim{}).
 			held(history.Hold{Reason: receipt.ReasonDuplicateEffect, Reference: "ch_2", Pending: true, Manual: true}),
 	}

@@ -49,6 +49,7 @@ var limitSources = []struct {
 	{"`Worker.Close`", "worker", "closeTimeout = %"},
 	{"one call of `OnOutcome`", "store/sqlitestore", "outcomeTimeout = %"},
 	{"`pgstore.Options.Timeout`", "store/pgstore", "const maxTimeout = %"},
+	{"a migration's wait", "store/pgstore", "migrateLockTimeout = %"},
 	{"the longest backoff after `OnOutcome`", "internal/sqlstore", "lastRetry = %"},
 	{"the shortest retention", "internal/history", "MinRetention = %"},
 	{"a search", "internal/explain", "maxSearchTime = %"},
