@@ -120,14 +120,23 @@ func ReadAll(ctx context.Context, log store.WorkerStore, jobs ...string) []*Time
 		}
 	}
 
-	var readers errgroup.Group
+	// In an outage, each read waits for the store's timeout. If the others were still tried after
+	// the first, a page of jobs would take many minutes to fail.
+	readers, untilTimeout := errgroup.WithContext(ctx)
 	readers.SetLimit(8) // about the size of a store's connection pool
 	for i, job := range jobs {
 		readers.Go(func() error {
-			if histories != nil {
+			switch {
+			case histories != nil:
 				all[i] = timelineOf(job, histories[i], nil)
-			} else {
+			case untilTimeout.Err() != nil:
+				all[i] = timelineOf(job, store.History{}, context.Cause(untilTimeout))
+			default:
 				all[i] = read(ctx, log, job)
+			}
+
+			if errors.Is(all[i].Err, context.DeadlineExceeded) {
+				return all[i].Err
 			}
 			return nil
 		})

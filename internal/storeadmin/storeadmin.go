@@ -33,7 +33,7 @@ type Extras struct {
 	Workers func(ctx context.Context) ([]store.Incarnation, error)
 
 	// Ping returns an error if no part of the log answers within about four seconds. Only a store
-	// whose Count answers from memory during an outage sets it.
+	// whose Count may answer from memory during an outage sets it.
 	Ping func(ctx context.Context) error
 
 	// PostponeAll is like calling Postpone for each job, but makes a single commit. Only a store

@@ -171,7 +171,7 @@ func (s *Store) Expire(ctx context.Context, age time.Duration) (int, error) {
 		if s.isLeftToOthers(ctx, b) {
 			return nil
 		}
-		if err := s.refresh(ctx, b); err != nil {
+		if err := errors.Join(s.poll(ctx, b), s.reindex(ctx, b)); err != nil {
 			return err
 		}
 		list, err := s.olderThan(ctx, b, age)

@@ -86,16 +86,15 @@ func (s *Store) reindex(ctx context.Context, b *bucket) (readErr error) {
 	return readErr
 }
 
-// refresh brings the index of a bucket up to date.
-func (s *Store) refresh(ctx context.Context, b *bucket) error {
-	return errors.Join(s.poll(ctx, b), s.reindex(ctx, b))
-}
-
+// refreshAll brings the index of every bucket up to date.
 func (s *Store) refreshAll(ctx context.Context) error {
 	if err := s.usable(ctx); err != nil {
 		return err
 	}
-	return s.eachBucket(func(b *bucket) error { return s.refresh(ctx, b) })
+	return s.eachBucket(func(b *bucket) error {
+		_, err := s.pollToAnswer(ctx, b)
+		return errors.Join(err, s.reindex(ctx, b))
+	})
 }
 
 // indexedLocked is an iterator over the jobs in the index.
@@ -135,7 +134,8 @@ func (s *Store) pageLocked(f store.Filter) (page []*store.Entry) {
 	return page[:min(len(page), limit)]
 }
 
-// List implements [store.WorkerStore].
+// List implements [store.WorkerStore]. It fails if a bucket stays unreachable for Options.Timeout.
+// But if Due was called within the last minute, List uses the last known state of such a bucket.
 func (s *Store) List(ctx context.Context, f store.Filter) (entries []store.Entry, err error) {
 	if err := s.refreshAll(ctx); err != nil {
 		return nil, fmt.Errorf("list: %w", err)
@@ -154,7 +154,7 @@ func (s *Store) List(ctx context.Context, f store.Filter) (entries []store.Entry
 	return entries, nil
 }
 
-// Count implements [store.WorkerStore].
+// Count implements [store.WorkerStore]. It treats an unreachable bucket as [Store.List] does.
 func (s *Store) Count(ctx context.Context, f store.Filter) (groups []store.Group, err error) {
 	if err := s.refreshAll(ctx); err != nil {
 		return nil, fmt.Errorf("count: %w", err)

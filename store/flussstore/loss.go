@@ -136,8 +136,8 @@ func (s *Store) findLoss(ctx context.Context, b *bucket) error {
 	}
 }
 
-// loss is the Loss of [storeadmin.Extras]. Like View, it uses the last known state of a bucket that
-// has become unreachable.
+// loss is the Loss of [storeadmin.Extras]. It uses the last known state of a bucket that has become
+// unreachable.
 func (s *Store) loss(ctx context.Context) error {
 	if err := s.usable(ctx); err != nil {
 		return err

@@ -127,7 +127,10 @@ func TestStatsWithDeadBucket(t *testing.T) {
 		for b := range 2 {
 			require.NoError(t, w.Enqueue(t.Context(), jobIn(b, 0), "pay", intent.POST("bank", "/", 1)))
 		}
-		_, err := w.Stats(t.Context())
+		watcher := workerOn(t, another(t, fake), "watcher", nil)
+		_, err := watcher.Stats(t.Context())
+		require.NoError(t, err)
+		_, err = st.Due(t.Context(), store.Polls, 1, time.Minute, nil)
 		require.NoError(t, err)
 
 		fake.Move(logPath, 0, -1)
@@ -137,6 +140,8 @@ func TestStatsWithDeadBucket(t *testing.T) {
 
 		_, err = late.Stats(t.Context())
 		require.ErrorContains(t, err, "count: ", "a bucket that was never read must not count as empty")
+		_, err = watcher.Stats(t.Context())
+		require.ErrorContains(t, err, "count: ", "this process doesn't follow the log")
 	})
 }
 

@@ -59,8 +59,9 @@ func (s *Store) current(ctx context.Context, b *bucket, name string) (j job, now
 	return j, now, err
 }
 
-// View implements [store.WorkerStore]. While the job's bucket is unreachable, it may return the
-// last known history.
+// View implements [store.WorkerStore]. It fails if the job's bucket stays unreachable for
+// Options.Timeout. But if Due was called within the last minute, as it is while Worker.Run runs,
+// View returns the last known history of a job that the store has seen.
 func (s *Store) View(ctx context.Context, job string) (store.History, error) {
 	h, err := s.view(ctx, job)
 	if err != nil {
@@ -74,14 +75,11 @@ func (s *Store) view(ctx context.Context, name string) (h store.History, err err
 		return h, err
 	}
 	b := s.bucketOf(name)
-	if err := s.poll(ctx, b); err != nil {
-		return h, err
-	}
-
-	j, err := s.find(ctx, b, keyOf(name))
+	j, err := s.findToAnswer(ctx, b, keyOf(name))
 	if err != nil {
 		return h, err
 	}
+
 	expired, err := s.hasExpired(ctx, &j, s.now(b))
 	if err != nil {
 		return h, err
@@ -90,6 +88,23 @@ func (s *Store) view(ctx context.Context, name string) (h store.History, err err
 		j = job{lastMS: j.lastMS + maxEarly.Milliseconds()}
 	}
 	return s.history(ctx, name, &j)
+}
+
+// findToAnswer returns a job's state for View. Memory never shows that a job doesn't exist, since
+// even a store that calls Due reads another worker's bucket only once per lease.
+func (s *Store) findToAnswer(ctx context.Context, b *bucket, k key) (job, error) {
+	isCurrent, err := s.pollToAnswer(ctx, b)
+	if err != nil {
+		return job{}, err
+	}
+	if j, err := s.find(ctx, b, k); err != nil || isCurrent || j.Events > 0 {
+		return j, err
+	}
+
+	if err := s.pollWithin(ctx, b, s.timeout); err != nil {
+		return job{}, err
+	}
+	return s.find(ctx, b, k)
 }
 
 // history returns the history of a job whose state is j, reading from the log any events that
@@ -157,8 +172,8 @@ func (s *Store) Scan(ctx context.Context, all bool, fn func(store.History) error
 
 // viewEach is the ViewEach of [storeadmin.Extras].
 func (s *Store) viewEach(ctx context.Context, all bool, fn func(store.History) error) error {
-	// Unlike View, it fails while a bucket is unreachable, because a search of the last known state
-	// would report that recent jobs don't exist.
+	// It never answers from memory, because a search of the last known state would report that
+	// recent jobs don't exist.
 	readToEnd := func(ctx context.Context, b *bucket) (time.Time, error) {
 		err := s.pollStrictly(ctx, b)
 		return s.now(b), err
