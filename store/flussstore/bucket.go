@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"math/rand/v2"
+	"sync/atomic"
 	"time"
 
 	"github.com/intentlog/intentlog/internal/fluss"
@@ -19,9 +20,9 @@ type bucket struct {
 	clock clock
 	marks marks
 
-	missingSince time.Time // when the store first missed the row that begins the bucket
-	reporting    mutex     // held while a loss is recorded; guards isReported
-	isReported   bool      // the store has recorded the loss that it noticed
+	missingSince time.Time   // when the store first missed the row that begins the bucket
+	reporting    mutex       // held while a loss is recorded
+	isReported   atomic.Bool // the store has recorded the loss that it noticed
 
 	restored bool          // a checkpoint was loaded, or none is needed
 	caughtUp bool          // the store has read the bucket to its end at least once

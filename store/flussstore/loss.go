@@ -217,20 +217,38 @@ func (l lossRecorder) check(ctx context.Context, bucket int, err error) error {
 	}
 	err = fmt.Errorf("%w; restart this process once intentctl restored has run", err)
 	err = errors.Join(err, l.store.recordLoss(ctx, l.store.buckets[bucket]))
-	l.store.checkAllBuckets()
+
+	// A server that has lost one bucket's events has probably lost those of others.
+	if wasNoticed := l.store.noticedLoss.Swap(true); !wasNoticed {
+		l.store.checkUsedBuckets()
+	}
 	return err
 }
 
-// checkAllBuckets looks for a loss in every bucket, the first time that it is called. A server that
-// has lost one bucket's events has probably lost those of others, which only this store may know.
-func (s *Store) checkAllBuckets() {
-	if s.checkedAllBuckets.Swap(true) {
-		return
-	}
+// checkUsedBuckets makes a store that has written look for a loss in each bucket that it has read.
+// It may be the only process that can notice, and a quiet one might never use those buckets again.
+func (s *Store) checkUsedBuckets() {
 	_ = s.eachBucket(func(b *bucket) error {
+		s.mu.Lock()
+		canRecord := s.isWriter && b.next > 0
+		s.mu.Unlock()
+		if !canRecord {
+			return nil
+		}
+
 		_, err := s.endOf(s.background, b, 2*pollTimeout) // This records a loss. Later calls report it.
 		return err
 	})
+}
+
+// recordFinalLoss is recordLoss for Close. Unless an earlier call has noticed a loss, and so has
+// told the program, it also returns an error for one that it has recorded.
+func (s *Store) recordFinalLoss(b *bucket, wasNoticed bool) error {
+	if err := s.recordLoss(s.background, b); err != nil || wasNoticed || !b.isReported.Load() {
+		return err
+	}
+	return fmt.Errorf("%w: bucket %d lacks events that this process had seen; see \"Lost events\" in docs/fluss.md, "+
+		"unless the log has since been repaired or created anew", store.ErrLogRegressed, b.id)
 }
 
 // recordLoss appends a row of lostType if the store has noticed a loss in a bucket, and hasn't
@@ -245,15 +263,15 @@ func (s *Store) recordLoss(ctx context.Context, b *bucket) error {
 		return nil
 	}
 	defer b.reporting.unlock()
-	if b.isReported {
+	if b.isReported.Load() {
 		return nil
 	}
 
 	// The caller's deadline may be too short for two appends.
 	ctx, cancel := context.WithTimeout(s.background, closeTimeout)
 	defer cancel()
-	var err error
-	b.isReported, err = s.log.AppendIfLost(ctx, b.id, rowOf(newMark(barrierType, "")), rowOf(newMark(lostType, string(report))))
+	isReported, err := s.log.AppendIfLost(ctx, b.id, rowOf(newMark(barrierType, "")), rowOf(newMark(lostType, string(report))))
+	b.isReported.Store(isReported)
 	if err != nil {
 		return fmt.Errorf("the loss in bucket %d could not be recorded, so stop the other processes yourself: %v", b.id, err)
 	}

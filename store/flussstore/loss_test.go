@@ -257,21 +257,97 @@ func TestCloseRecordsLoss(t *testing.T) {
 	})
 }
 
-// A server that has been replaced, and doesn't know it yet, lacks the latest records.
+// The writer makes no call between the loss and its Close.
+func TestCloseDiscoversLoss(t *testing.T) {
+	for name, row := range map[string]struct {
+		retention time.Duration
+		isWorker  bool
+		isFilled  bool // another process has written over the lost offsets
+	}{
+		"recovery":  {},
+		"Worker":    {isWorker: true},
+		"retention": {retention: day},
+		"filled":    {isFilled: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withFake(t, flusstest.FakeOptions{}, func(t *testing.T, fake *flusstest.Fake) {
+				st := mustOpen(t, fake.Bootstrap(), flussstore.Options{Create: true, Buckets: 2, Retention: row.retention, Dial: fake.Dial})
+				var desk helpDesk
+				if row.isWorker {
+					require.NoError(t, desk.deliverToWorker(t.Context(), st))
+				} else {
+					require.NoError(t, desk.deliver(t.Context(), st))
+				}
+				fake.Truncate(logPath, 1, 1)
+				truncate(fake, 1)
+				if row.isFilled {
+					other := another(t, fake)
+					for n := range 40 {
+						begin(t, other, jobIn(n%2, n))
+					}
+				}
+
+				err := st.Close()
+				desk.requireRefused(t, another(t, fake))
+				require.ErrorIs(t, err, store.ErrLogRegressed)
+			})
+		})
+	}
+}
+
+func TestCloseWithoutLoss(t *testing.T) {
+	for name, row := range map[string]struct {
+		disturb func(*flusstest.Fake)
+		takes   time.Duration
+	}{
+		"healthy":            {func(*flusstest.Fake) {}, 0},
+		"restarted":          {func(fake *flusstest.Fake) { fake.Stop(0); fake.Start(0) }, time.Second},
+		"new leader":         {func(fake *flusstest.Fake) { fake.Move(logPath, 0, 1) }, time.Second},
+		"former leader":      {func(fake *flusstest.Fake) { fake.SetHook(formerLeader()) }, time.Second},
+		"stopped":            {func(fake *flusstest.Fake) { fake.Stop(0) }, 2 * time.Second},
+		"frozen":             {func(fake *flusstest.Fake) { fake.SetHook(freeze("")) }, 2 * time.Second},
+		"unused bucket down": {func(fake *flusstest.Fake) { fake.Stop(1) }, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			onFake(t, func(t *testing.T, fake *flusstest.Fake, st *flussstore.Store) {
+				var desk helpDesk
+				require.NoError(t, desk.file(t.Context(), st, jobIn(0, 0)))
+
+				row.disturb(fake)
+				begun := time.Now()
+				require.NoError(t, st.Close())
+				require.LessOrEqual(t, time.Since(begun), row.takes)
+
+				fake.SetHook(nil)
+				fake.Start(0)
+				fake.Start(1)
+				require.NoError(t, desk.file(t.Context(), another(t, fake), jobIn(0, 0)))
+				require.EqualValues(t, 1, desk.filed.Load())
+			})
+		})
+	}
+}
+
+// formerLeader returns a hook for a server that has been replaced, and doesn't know it yet. It
+// lacks the latest records, until an append leads the client to its successor.
+func formerLeader() func(flusstest.Request) flusstest.Action {
+	var appended atomic.Bool
+	return func(r flusstest.Request) flusstest.Action {
+		appended.CompareAndSwap(false, r.API == wire.API_PRODUCE_LOG)
+		if r.API == wire.API_FETCH_LOG && !appended.Load() {
+			return flusstest.Refuse(wire.Code_LOG_OFFSET_OUT_OF_RANGE)
+		}
+		return flusstest.Action{}
+	}
+}
+
 func TestFormerLeaderIsNoLoss(t *testing.T) {
 	withFake(t, flusstest.FakeOptions{}, func(t *testing.T, fake *flusstest.Fake) {
 		st := mustOpen(t, fake.Bootstrap(), flussstore.Options{Create: true, Dial: fake.Dial})
 		var desk helpDesk
 		require.NoError(t, desk.deliver(t.Context(), st))
 
-		var appended atomic.Bool
-		fake.SetHook(func(r flusstest.Request) flusstest.Action {
-			appended.CompareAndSwap(false, r.API == wire.API_PRODUCE_LOG)
-			if r.API == wire.API_FETCH_LOG && !appended.Load() {
-				return flusstest.Refuse(wire.Code_LOG_OFFSET_OUT_OF_RANGE)
-			}
-			return flusstest.Action{}
-		})
+		fake.SetHook(formerLeader())
 		_ = notice(t, st)
 		require.NoError(t, st.Close())
 

@@ -41,7 +41,7 @@ type Store struct {
 	retention   time.Duration // how long ended jobs are kept; zero keeps all
 	seed        maphash.Seed  // see dueOrder
 
-	checkedAllBuckets atomic.Bool // see checkAllBuckets
+	noticedLoss atomic.Bool // a bucket has lacked a record that the store had seen
 
 	closed         atomic.Bool
 	background     context.Context // canceled by Close, which ends the background tasks
@@ -252,9 +252,13 @@ const closeTimeout = 10 * time.Second
 
 // Close implements [store.Store]. The outcome of appends in flight is unknown.
 //
-// If the log has a retention and the store has written to it, Close first writes a checkpoint if
+// A store that has written first checks that its buckets still contain the events that it has seen,
+// and waits at most two seconds for their servers. If it discovers a loss, it records that for the
+// other processes, and returns store.ErrLogRegressed. An unreachable bucket isn't an error.
+//
+// If the log has a retention and the store has written to it, Close also writes a checkpoint if
 // one is due, as it is after an eighth of the retention, and returns an error if that fails. It
-// also finishes its background work, and so can take up to 20 seconds, or 30 with
+// then finishes its background work, and so can take about 20 seconds, or 30 with
 // Options.SQLTables. A Worker or recovery.Recover must still run again within twice the retention.
 func (s *Store) Close() (err error) {
 	if s.closed.Swap(true) {
@@ -264,10 +268,13 @@ func (s *Store) Close() (err error) {
 	mayExpire := s.isWriter && (s.retention > 0 || s.altered != nil)
 	s.mu.Unlock()
 	s.awaitProtection()
+
+	wasNoticed := s.noticedLoss.Load()
+	s.checkUsedBuckets()
 	if mayExpire {
 		err = s.eachBucket(s.closeBucket)
 	}
-	err = errors.Join(err, s.eachBucket(func(b *bucket) error { return s.recordLoss(s.background, b) }))
+	err = errors.Join(err, s.eachBucket(func(b *bucket) error { return s.recordFinalLoss(b, wasNoticed) }))
 
 	s.mu.Lock() // no task starts after this
 	s.stopBackground()
