@@ -287,7 +287,7 @@ func (s *Store) applyLocked(b *bucket, r *logRecord, k key, estimated bool) {
 
 	call := b.inFlight[r.EventID]
 	if call == nil {
-		if r.Type != begunType { // That row is no sign of another worker.
+		if r.Type != begunType && r.Type != restoredType { // Those rows are no sign of another worker.
 			b.foreignMS = r.CommitMS
 		}
 		if j != nil && s.sql != nil {

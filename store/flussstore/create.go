@@ -15,9 +15,10 @@ import (
 
 // Tablet servers that lose their disks come back with empty tables, because ZooKeeper still has the
 // tables' definitions. To tell such a log from a new one, each bucket begins with a row of
-// begunType, and the table's property propBegun says that those rows must be there.
+// restoredType or begunType, and the table's property propBegun says that those rows must be there.
 
-// begunType is the event type of the row that begins a bucket. It belongs to no job.
+// begunType is the event type of the row that begins a bucket of a table that already existed. It
+// belongs to no job. Unlike the creator's row, it accepts no loss, since the table may have had one.
 const begunType = "BEGUN"
 
 func hasBegun(log *fluss.TableInfo) bool { return log.Custom[propBegun] != "" }
@@ -25,7 +26,7 @@ func hasBegun(log *fluss.TableInfo) bool { return log.Custom[propBegun] != "" }
 // begunLater is the value of propBegun in a log that got its rows of begunType after other rows.
 const begunLater = "true"
 
-// beginsAtZero reports whether the rows of begunType are the first of their buckets.
+// beginsAtZero reports whether the rows that begin the buckets are their first.
 func beginsAtZero(log *fluss.TableInfo) bool {
 	return hasBegun(log) && log.Custom[propBegun] != begunLater
 }
@@ -71,8 +72,11 @@ func explainUnfinished(err error, isNew bool) error {
 	return fmt.Errorf("%w; the table was created, but isn't ready: fix the cause, and finish it with intentctl restored --yes", err)
 }
 
-// begin appends a row of begunType to each bucket.
-func (s *Store) begin(ctx context.Context) error { return s.appendToAll(ctx, begunType) }
+// begin appends the first row to each bucket of a table that this store has created.
+//
+// That row accepts earlier losses. After ZooKeeper has lost its data, the new table can get the old
+// one's name and ID. A process that is still running then misses its events here, and reports that.
+func (s *Store) begin(ctx context.Context) error { return s.appendToAll(ctx, restoredType) }
 
 // appendToAll appends a row without a job to each bucket, even to those that the store refuses. It
 // doesn't read the buckets.
@@ -108,7 +112,7 @@ func (s *Store) protect(ctx context.Context) error {
 	if isProtected, err := s.recheckBegun(ctx); err != nil || isProtected {
 		return err
 	}
-	if err := s.begin(ctx); err != nil {
+	if err := s.appendToAll(ctx, begunType); err != nil {
 		return fmt.Errorf("%w; the next process that writes to the log tries again", err)
 	}
 

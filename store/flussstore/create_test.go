@@ -2,6 +2,7 @@ package flussstore_test
 
 import (
 	"errors"
+	"fmt"
 	"io/fs"
 	"log/slog"
 	"strings"
@@ -207,6 +208,66 @@ func TestUnusedLogOutlastsTTL(t *testing.T) {
 		begin(t, st, "job")
 		require.NoError(t, st.Close())
 		requireEvents(t, another(t, fake), "job", 2)
+	})
+}
+
+// ZooKeeper loses its data, and the new log gets the old one's ID. A console that has recorded a
+// decision in the old log is still open.
+func TestStaleProcessSparesNewLog(t *testing.T) {
+	for name, wake := range map[string]func(*testing.T, *flussstore.Store){
+		"reads":  func(t *testing.T, st *flussstore.Store) { require.ErrorContains(t, notice(t, st), "created anew") },
+		"closes": func(t *testing.T, st *flussstore.Store) { require.ErrorContains(t, st.Close(), "created anew") },
+		"appends": func(t *testing.T, st *flussstore.Store) {
+			_, err := st.Load(t.Context(), "order-0")
+			require.ErrorIs(t, err, store.ErrLogRegressed)
+		},
+	} {
+		for _, wasRepaired := range []bool{false, true} {
+			t.Run(fmt.Sprint(name, ", repaired before: ", wasRepaired), func(t *testing.T) {
+				onFake(t, func(t *testing.T, fake *flusstest.Fake, console *flussstore.Store) {
+					if wasRepaired {
+						acceptLoss(t, fake)
+					}
+					require.NoError(t, new(helpDesk).deliver(t.Context(), console))
+					id := fake.TableID(logPath)
+
+					fake.Reset()
+					time.Sleep(time.Minute / 2)
+					create(t, fake, flussstore.Options{Buckets: 2})
+					require.Equal(t, id, fake.TableID(logPath))
+
+					wake(t, console)
+					var desk helpDesk
+					st := another(t, fake)
+					require.NoError(t, desk.deliver(t.Context(), st))
+					require.NoError(t, desk.deliverToWorker(t.Context(), another(t, fake)))
+					require.EqualValues(t, orders, desk.filed.Load())
+
+					// The new log's own losses still count.
+					fake.Truncate(logPath, 1, 1)
+					truncate(fake, 1)
+					_ = notice(t, st)
+					desk.requireRefused(t, another(t, fake))
+				})
+			})
+		}
+	}
+}
+
+// A table from DDL has lost events before any process could protect it.
+func TestProtectionAcceptsNoLoss(t *testing.T) {
+	withFake(t, flusstest.FakeOptions{}, func(t *testing.T, fake *flusstest.Fake) {
+		createTable(t, fake)
+		fake.SetHook(on(wire.API_ALTER_TABLE, flusstest.Action{Skip: true, Code: wire.Code_AUTHORIZATION}))
+		st := another(t, fake)
+		var desk helpDesk
+		require.NoError(t, desk.deliver(t.Context(), st))
+		fake.Truncate(logPath, 1, 0)
+		truncate(fake, 0)
+		_ = notice(t, st)
+
+		desk.requireRefused(t, another(t, fake)) // It appends the rows that begin the buckets.
+		desk.requireRefused(t, another(t, fake))
 	})
 }
 

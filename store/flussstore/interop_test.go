@@ -85,7 +85,7 @@ func eventsOf(t *testing.T, lines []byte) (events []store.Event) {
 			Detail  string `json:"detail"`
 		}
 		require.NoError(t, json.Unmarshal([]byte(line), &r))
-		if r.Type == "BEGUN" && len(events) == 0 {
+		if r.Type == "RESTORED" && len(events) == 0 {
 			continue
 		}
 		events = append(events, store.Event{

@@ -54,10 +54,10 @@ func (m *marks) apply(r *logRecord) {
 	}
 }
 
-// hasAccepted reports whether an operator has accepted the loss since its reporter last read the
-// bucket. A process that was left running, such as a console, may notice a loss long after the
-// repair, and must not stop the workers again. Readers decide this, because the reporter can't read
-// the bucket any more, and its row might arrive just after the operator's.
+// hasAccepted reports whether an operator has accepted the loss, or created the table anew, since
+// its reporter last read the bucket. A process that was left running, such as a console, may notice
+// a loss long after the repair, and must not stop the workers again. Readers decide this, because
+// the reporter can't read the bucket any more, and its row might arrive just after the operator's.
 //
 // The reporter also knows another row of restoredType than the log if the last one was itself lost.
 // The log's row is then older than what the reporter has seen.
@@ -215,7 +215,7 @@ func (l lossRecorder) check(ctx context.Context, bucket int, err error) error {
 	if !errors.Is(err, fluss.ErrRegressed) {
 		return err
 	}
-	err = fmt.Errorf("%w; restart this process once intentctl restored has run", err)
+	err = fmt.Errorf("%w; restart this process once intentctl restored has run, or the log has been created anew", err)
 	err = errors.Join(err, l.store.recordLoss(ctx, l.store.buckets[bucket]))
 
 	// A server that has lost one bucket's events has probably lost those of others.
