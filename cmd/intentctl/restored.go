@@ -24,6 +24,8 @@ func restoredCommand(t *tool) *cobra.Command {
 
 A restored backup is missing the latest events, and so is a standby that was lagging when it was
 promoted. Requests that look unsent may have been sent already, and a worker would repeat them.
+Jobs that began after the last surviving event are missing altogether. The command prints the time of
+that event, which on Fluss is that of the bucket that ends first.
 
  1. Stop all workers and recovery loops, and the queues that deliver jobs.
  2. With SQLite, delete the file next to the log whose name ends in -acked.
@@ -48,12 +50,21 @@ promoted. Requests that look unsent may have been sent already, and a worker wou
 }
 
 // holdRestored puts every request that looks unsent or in flight on hold. Unless yes is set, it
-// only counts them.
+// only counts them, and writes nothing.
 func holdRestored(ctx context.Context, t *tool, log store.WorkerStore, yes bool) error {
+	scan := log.Scan
+	if !yes { // On Fluss, Scan appends to every bucket.
+		scan = func(ctx context.Context, all bool, fn func(store.History) error) error {
+			return explain.ViewEach(ctx, log, all, fn)
+		}
+	}
+
 	var jobs, unfinished []string
 	var unreadable []error
 	var requests int
-	err := eachJob(ctx, log, false, func(timeline *explain.Timeline) {
+	err := scan(ctx, false, func(h store.History) error {
+		timeline := explain.NewTimeline(h)
+
 		// A job that can't be read here can't be held, and a newer worker might still send its
 		// requests.
 		if timeline.Err != nil {
@@ -66,6 +77,7 @@ func holdRestored(ctx context.Context, t *tool, log store.WorkerStore, yes bool)
 		if timeline.Job.Program && !timeline.Job.Finished {
 			unfinished = append(unfinished, timeline.ID)
 		}
+		return nil
 	})
 	if err := errors.Join(append(unreadable, err)...); err != nil {
 		return err
@@ -81,6 +93,7 @@ func holdRestored(ctx context.Context, t *tool, log store.WorkerStore, yes bool)
 			t.printf("  %s\n", job)
 		}
 	}
+	t.printf("%s\n", t.log.redact(explain.MissingJobs(ctx, log)))
 	if !yes {
 		t.printf("%s would be put on hold.\n"+dryRun, explain.Requests(requests))
 		return nil

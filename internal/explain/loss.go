@@ -3,8 +3,11 @@ package explain
 import (
 	"context"
 	"errors"
+	"time"
 
+	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/storeadmin"
+	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
 )
 
@@ -27,4 +30,56 @@ func LossWarning(ctx context.Context, log store.Store) []string {
 		return nil
 	}
 	return []string{"The log has lost events, and workers refuse to use it. Stop them all, then run intentctl restored."}
+}
+
+// MissingJobs warns that a log which has lost its latest events is missing whole jobs, and says
+// since when. It writes nothing, and may read the whole log.
+//
+// If it can't find that time, the warning says why. That mustn't fail a repair, which doesn't
+// depend on ended jobs, whether they are damaged or out of reach.
+func MissingJobs(ctx context.Context, log store.WorkerStore) string {
+	const fate = "are missing from the log, and will be sent again if they are redelivered."
+
+	switch ms, err := lastSurvivor(ctx, log); {
+	case err != nil:
+		return "Jobs begun after the last surviving event " + fate + "\nThe time of that event is unknown: " + Line(err.Error(), 300)
+	case ms == 0:
+		return "No event has survived in the log, or in one of its buckets on Fluss. Any jobs that it had " + fate
+	default:
+		return "Jobs begun after the last surviving event, at " + time.UnixMilli(ms).UTC().Format(time.RFC3339) + ", " + fate +
+			"\nIf a program has written to the log since the loss, earlier jobs may be missing too."
+	}
+}
+
+// lastSurvivor returns the commit time of the last event that a program has written, or 0.
+func lastSurvivor(ctx context.Context, log store.WorkerStore) (ms int64, err error) {
+	if find := storeadmin.Of(log).LastSurvivor; find != nil {
+		return find(ctx, isByProgram)
+	}
+
+	err = ViewEach(ctx, log, true, func(h store.History) error {
+		for i := range h.Records {
+			if r := &h.Records[i]; r.CommitMS > ms && isByProgram(r) {
+				ms = r.CommitMS
+			}
+		}
+		return nil
+	})
+	return ms, err
+}
+
+// isByProgram reports whether an event can't be part of a repair. The runbook has an operator write
+// holds and decisions after the loss, and then run the command again. Their times would hide the
+// gap. A claim doesn't show whose it is, so it doesn't count either.
+func isByProgram(r *store.Record) bool {
+	switch r.Type {
+	case store.ActionRequested, store.ComputeStarted, store.ComputeFinished:
+		return true
+	case store.ActionPending, store.ActionConfirmed, store.ActionRejected, store.Completed:
+		return decisionOf(r) == nil
+	case store.HoldUnknown:
+		var hold history.Hold
+		return history.Decode(r.Detail, &hold) == nil && hold.Reason != receipt.ReasonRestored && decisionOf(r) == nil
+	}
+	return false
 }

@@ -108,7 +108,7 @@ func (s Search) scan(ctx context.Context, log store.WorkerStore, fn func(*Timeli
 	}
 
 	if s.Decided.IsZero() || s.OpenOnly {
-		return viewEach(ctx, log, !s.OpenOnly, visit)
+		return ViewEach(ctx, log, !s.OpenOnly, visit)
 	}
 	return eachDecided(ctx, log, s.Decided, visit)
 }
@@ -117,7 +117,7 @@ func (s Search) scan(ctx context.Context, log store.WorkerStore, fn func(*Timeli
 func eachDecided(ctx context.Context, log store.WorkerStore, since time.Time, fn func(store.History) error) error {
 	index := storeadmin.Of(log).ScanResolved
 	if index == nil {
-		return viewEach(ctx, log, true, func(h store.History) error {
+		return ViewEach(ctx, log, true, func(h store.History) error {
 			if n := len(h.Records); n == 0 || h.Records[n-1].CommitMS < since.UnixMilli() {
 				return nil
 			}

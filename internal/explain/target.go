@@ -55,7 +55,7 @@ func (o *Overview) FindTarget(ctx context.Context, log store.WorkerStore, patter
 
 	// The target has nothing open, or only actions that wait behind others.
 	var spelled string
-	err := viewEach(ctx, log, true, func(h store.History) error {
+	err := ViewEach(ctx, log, true, func(h store.History) error {
 		for i := range h.Records {
 			if h.Records[i].Type != store.ActionRequested {
 				continue

@@ -97,8 +97,8 @@ func read(ctx context.Context, log store.WorkerStore, job string) *Timeline {
 	return timelineOf(job, h, err)
 }
 
-// viewEach is like Store.Scan, but is meant for display, and works for a user who may only read.
-func viewEach(ctx context.Context, log store.WorkerStore, all bool, fn func(store.History) error) error {
+// ViewEach is like Store.Scan, but is meant for display, and works for a user who may only read.
+func ViewEach(ctx context.Context, log store.WorkerStore, all bool, fn func(store.History) error) error {
 	if browser := storeadmin.Of(log); browser.ViewEach != nil {
 		return browser.ViewEach(ctx, all, fn)
 	}

@@ -69,6 +69,11 @@ type Extras struct {
 	// AcceptLoss makes a log usable again after a process has recorded that it lost events. First
 	// put the requests on hold that may have been sent already, or a worker would send them again.
 	AcceptLoss func(ctx context.Context) error
+
+	// LastSurvivor returns the commit time up to which no part of the log is missing an event, going
+	// by the events that counts accepts, or 0 if there is no such time. It never writes to the log.
+	// Only a store whose parts can lose their latest events separately sets it.
+	LastSurvivor func(ctx context.Context, counts func(*store.Record) bool) (ms int64, err error)
 }
 
 // ErrUndelivered reports that a job has an outcome that OnOutcome hasn't accepted yet.

@@ -173,7 +173,7 @@ func (s *Store) attach(ctx context.Context, log table, o Options) (err error) {
 	s.heartbeats.table = newSideTable(s.client, info, "heartbeats", heartbeatsDescriptor(info))
 	s.adminOffer = storeadmin.NewOffer(storeadmin.Extras{
 		ViewEach: s.viewEach, Workers: s.listWorkers, Ping: s.ping, KeepsSchedule: s.keepsSchedule, Retention: s.retention,
-		Loss: s.loss, IgnoreLoss: s.ignoreLoss, AcceptLoss: s.acceptLoss,
+		Loss: s.loss, IgnoreLoss: s.ignoreLoss, AcceptLoss: s.acceptLoss, LastSurvivor: s.lastSurvivor,
 	})
 
 	// A side table that can't be described right now is checked again by watchProperties.
