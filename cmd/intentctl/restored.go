@@ -93,7 +93,10 @@ func holdRestored(ctx context.Context, t *tool, log store.WorkerStore, yes bool)
 			t.printf("  %s\n", job)
 		}
 	}
-	t.printf("%s\n", t.log.redact(explain.MissingJobs(ctx, log)))
+
+	for _, line := range explain.MissingJobs(ctx, log) {
+		t.printf("%s\n", t.log.redact(line))
+	}
 	if !yes {
 		t.printf("%s would be put on hold.\n"+dryRun, explain.Requests(requests))
 		return nil

@@ -155,7 +155,7 @@ func TestRestoredWarnsOfMissingJobs(t *testing.T) {
 				h, err := st.View(ctx, "survivor")
 				require.NoError(t, err)
 				last := time.UnixMilli(h.Records[h.Events-1].CommitMS).UTC().Format(time.RFC3339)
-				warning = "Jobs begun after the last surviving event, at " + last + ", are missing from the log, and will be sent again if they are redelivered."
+				warning = "Jobs begun after the last surviving event, at " + last + ", are missing from the log, and will be sent again if they are redelivered.\n"
 				deliverOrders(st)
 			})
 			log.lose()

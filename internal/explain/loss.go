@@ -32,22 +32,24 @@ func LossWarning(ctx context.Context, log store.Store) []string {
 	return []string{"The log has lost events, and workers refuse to use it. Stop them all, then run intentctl restored."}
 }
 
-// MissingJobs warns that a log which has lost its latest events is missing whole jobs, and says
-// since when. It writes nothing, and may read the whole log.
+// MissingJobs returns the lines of a warning that a log which has lost its latest events is missing
+// whole jobs, and since when. It writes nothing, and may read the whole log.
 //
 // If it can't find that time, the warning says why. That mustn't fail a repair, which doesn't
 // depend on ended jobs, whether they are damaged or out of reach.
-func MissingJobs(ctx context.Context, log store.WorkerStore) string {
+func MissingJobs(ctx context.Context, log store.WorkerStore) []string {
 	const fate = "are missing from the log, and will be sent again if they are redelivered."
 
 	switch ms, err := lastSurvivor(ctx, log); {
 	case err != nil:
-		return "Jobs begun after the last surviving event " + fate + "\nThe time of that event is unknown: " + Line(err.Error(), 300)
+		return []string{"Jobs begun after the last surviving event " + fate, "The time of that event is unknown: " + err.Error()}
 	case ms == 0:
-		return "No event has survived in the log, or in one of its buckets on Fluss. Any jobs that it had " + fate
+		return []string{"No event has survived in the log, or in one of its buckets on Fluss. Any jobs that it had " + fate}
 	default:
-		return "Jobs begun after the last surviving event, at " + time.UnixMilli(ms).UTC().Format(time.RFC3339) + ", " + fate +
-			"\nIf a program has written to the log since the loss, earlier jobs may be missing too."
+		return []string{
+			"Jobs begun after the last surviving event, at " + time.UnixMilli(ms).UTC().Format(time.RFC3339) + ", " + fate,
+			"If a program has written to the log since the loss, earlier jobs may be missing too.",
+		}
 	}
 }
 
