@@ -153,3 +153,39 @@ func TestLoadAfterServerLostEvents(t *testing.T) {
 	require.ErrorIs(t, err, store.ErrLogRegressed)
 	require.ErrorContains(t, err, "lacks the row that begins it")
 }
+
+// A quiet writer closes after its only server has restarted: first cleanly, and then after a kill.
+func TestCloseAfterServerRestart(t *testing.T) {
+	testenv.Long(t)
+	t.Parallel() // it mostly waits for the cluster
+	cluster := flusstest.NewCluster(t, flusstest.ClusterOptions{QuickStart: true, Config: map[string]string{
+		"log.replica.high-watermark.checkpoint-interval": "1 h",
+	}})
+	o := Options{Replicas: 1}
+	require.NoError(t, createLog(t, cluster, &o).Close())
+	open := func() *Store {
+		st, err := Open(t.Context(), cluster.Bootstrap(), &o)
+		require.NoError(t, err)
+		t.Cleanup(func() { _ = st.Close() })
+		return st
+	}
+	restart := func() {
+		require.NoError(t, cluster.TabletServer(0).Restart(t.Context()))
+		_, err := open().List(t.Context(), store.Filter{}) // It waits for the leader, and finds no loss.
+		require.NoError(t, err)
+	}
+
+	var c contenders
+	st := open()
+	c.write(t.Context(), st, 10)
+	restart()
+	require.NoError(t, st.Close())
+
+	st = open()
+	c.write(t.Context(), st, 10)
+	cluster.TabletServer(0).Kill()
+	restart()
+	require.ErrorIs(t, st.Close(), store.ErrLogRegressed)
+	_, err := open().Load(t.Context(), "job-0")
+	require.ErrorContains(t, err, "a process found events missing")
+}
