@@ -261,6 +261,7 @@ func TestFlussAccessControl(t *testing.T) {
 	require.Contains(t, runAt(t, as("reader"), exitAttention, "list"), "lost")
 	require.Contains(t, runAt(t, as("reader"), exitOK, "trace", "kept"), "kept: Done")
 	require.Contains(t, runAt(t, as("reader"), exitOK, "find", "kept"), "1 request found")
+	require.Contains(t, runAt(t, as("reader"), exitOK, "restored"), "after the last surviving event, at")
 	require.Contains(t, runAt(t, as("reader"), exitFailure, confirm...), "AUTHORIZATION")
 	require.Contains(t, runAt(t, as("reader"), exitFailure, "verify"), "needs the WRITE permission")
 	st, err = open("reader")
@@ -284,9 +285,14 @@ func TestFlussAccessControl(t *testing.T) {
 	require.NoError(t, errors.Join(st.Delete(t.Context(), "erased"), st.Close()))
 	require.Contains(t, runAt(t, as("worker"), exitOK, "delete", "erased", "--yes"), "DROP TABLE events_by_id")
 	require.Equal(t, 2, inEventsByID())
+	owner := flusstest.NewAdmin(t, fluss.Options{Bootstrap: []string{host}, User: "owner", Password: password})
+	require.ErrorContains(t, owner.DropTable(t.Context(), fluss.Path{Database: database, Table: "jobs"}), "AUTHORIZATION")
+	admin.Grant("owner", database, "DROP")
 	for try := 1; ; try++ {
 		for _, table := range []string{"events_by_id", "jobs"} {
-			require.NoError(t, admin.DropTable(t.Context(), fluss.Path{Database: database, Table: table}))
+			require.Eventually(t, func() bool { // The grant takes a moment.
+				return owner.DropTable(t.Context(), fluss.Path{Database: database, Table: table}) == nil
+			}, time.Minute, 50*time.Millisecond)
 		}
 		var out strings.Builder
 		status := run(t.Context(), []string{"--log", as("owner"), "reindex"}, &out, &out)

@@ -18,7 +18,7 @@ import (
 // restoredType or begunType, and the table's property propBegun says that those rows must be there.
 
 // begunType is the event type of the row that begins a bucket of a table that already existed. It
-// belongs to no job. Unlike the creator's row, it accepts no loss, since the table may have had one.
+// belongs to no job. Unlike the creator's row, it accepts no loss, as the table may have had one.
 const begunType = "BEGUN"
 
 func hasBegun(log *fluss.TableInfo) bool { return log.Custom[propBegun] != "" }
@@ -61,13 +61,16 @@ func (existsError) Error() string {
 
 func (existsError) Is(target error) bool { return target == fs.ErrExist }
 
+// seeDropping ends the errors that advise to drop a table, for which intentctl has no command.
+const seeDropping = `see "Dropping a table" in docs/fluss.md`
+
 // explainUnfinished adds advice to an error that has left a new table without its first rows.
 func explainUnfinished(err error, isNew bool) error {
 	switch {
 	case !isNew:
 		return err
 	case errors.Is(err, ErrUnfit):
-		return fmt.Errorf("%w; the table was created, so drop it before you try again", err)
+		return fmt.Errorf("%w; the table was created, so drop it before you try again; %s", err, seeDropping)
 	}
 	return fmt.Errorf("%w; the table was created, but isn't ready: fix the cause, and finish it with intentctl restored --yes", err)
 }

@@ -377,7 +377,7 @@ func (s *sideTable) open(ctx context.Context, create bool) (table, error) {
 	}
 	switch info := t.Info(); {
 	case info.ID < s.log.ID:
-		return nil, fmt.Errorf("%s: %w: it is older than the log %s, so its rows belong to an earlier log; drop it", info.Path, ErrUnfit, s.log.Path)
+		return nil, fmt.Errorf("%s: %w: it is older than the log %s, so its rows belong to an earlier log; drop it; %s", info.Path, ErrUnfit, s.log.Path, seeDropping)
 	case len(info.PrimaryKey) == 0 && info.Buckets != s.descriptor.Buckets:
 		return nil, unfit(info, "bucket.num", strconv.Itoa(info.Buckets), strconv.Itoa(s.descriptor.Buckets))
 	}
