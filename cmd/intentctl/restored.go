@@ -24,8 +24,8 @@ func restoredCommand(t *tool) *cobra.Command {
 
 A restored backup is missing the latest events, and so is a standby that was lagging when it was
 promoted. Requests that look unsent may have been sent already, and a worker would repeat them.
-Jobs that began after the last surviving event are missing altogether. The command prints the time of
-that event, which on Fluss is that of the bucket that ends first.
+Jobs that began after the last surviving event are missing altogether. The command prints the time
+of that event, which on Fluss is that of the bucket that ends first.
 
  1. Stop all workers and recovery loops, and the queues that deliver jobs.
  2. With SQLite, delete the file next to the log whose name ends in -acked.
