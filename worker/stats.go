@@ -75,8 +75,8 @@ type BreakerStats struct {
 //
 // If the log can't be read, Stats returns an error. LogRegressed and the list of Breakers are valid
 // even then, but the counts are not. On Fluss, Stats fails if no bucket answers within four
-// seconds. If only some are unreachable, it counts their last known jobs, or fails if this process
-// hasn't read them yet. The counts can also be old while a server takes over a second to answer.
+// seconds. If only some are unreachable, it fails too, unless this process calls Run and has read
+// them. It then counts their last known jobs, as it can while a server takes over a second to answer.
 func (w *Worker) Stats(ctx context.Context) (Stats, error) {
 	var s Stats
 	groups, err := w.countJobs(ctx)
@@ -99,8 +99,8 @@ func (w *Worker) Stats(ctx context.Context) (Stats, error) {
 
 // countJobs counts the open jobs, and fails if the log is unreachable.
 //
-// During an outage, the Fluss store's Count answers from memory, which keeps the console working
-// but would silence the alert about the log. So the store is pinged too. The two calls run at the
+// During an outage, the Fluss store's Count may answer from memory, which keeps the console
+// working but would silence the alert about the log. So the store is pinged too. The two calls run at the
 // same time, because a Count that has nothing in memory yet waits much longer than a scrape can.
 func (w *Worker) countJobs(ctx context.Context) ([]store.Group, error) {
 	ping := storeadmin.Of(w.log).Ping
