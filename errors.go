@@ -60,6 +60,7 @@ var (
 	// ErrNotHeld reports that the hold has already been resolved or replaced, or never existed.
 	ErrNotHeld = errors.New("no such hold")
 	// ErrTooLate reports that an action can't be canceled, because a request may have arrived.
+	// Recovery may send it again, unless [Cancellation.Stop] was set.
 	ErrTooLate = errors.New("a request may have arrived")
 	// ErrJobBusy reports that another caller has been processing the job for a minute. Try again.
 	ErrJobBusy = errors.New("job is busy")

@@ -11,7 +11,7 @@ import (
 	"github.com/intentlog/intentlog/receipt"
 )
 
-// Hold describes an action that is paused, because it isn't safe or possible to continue, or
+// Hold describes an action that is on hold, because it isn't safe or possible to continue, or
 // because the evidence about it is contradictory. The [manual] says what to do for each
 // Reason.
 //
@@ -63,7 +63,7 @@ func (h Hold) LogValue() slog.Value {
 	return slog.GroupValue(attrs...)
 }
 
-// HeldError reports that the action has no outcome yet, and is paused. If Decision.Apply returns
+// HeldError reports that the action has no outcome yet, and is on hold. If Decision.Apply returns
 // one whose AutoResolves is false, ask an operator for a decision. Any other hold whose Recorded is
 // long ago has stalled, and needs its cause fixed instead. A Worker reports both through its
 // OnHold.
@@ -123,10 +123,11 @@ func (e *HeldError) Unwrap() error { return e.Cause }
 
 // LogValue returns the error's text without Message, in which the service may have quoted the
 // payload. It shows the status code of Response instead, if there is one, or says that
-// [Target.Ready] has failed.
+// [Target.Ready] has failed. The Message of a pause is the operator's, and stays.
 func (e *HeldError) LogValue() slog.Value {
 	short := *e
 	switch {
+	case e.Reason == receipt.ReasonPaused:
 	case ready.IsFailure(e.Reason, e.Message):
 		short.Message = ready.Failed
 	case e.Response.StatusCode != 0:
@@ -214,9 +215,14 @@ type Resolution struct {
 	Reference string
 }
 
-// Cancellation says who cancels an action or gives up a job, and why. Both fields are optional, and
-// are recorded in the log.
+// Cancellation says who cancels an action, gives up a job or pauses a target, and why. All fields are
+// optional, and By and Why are recorded in the log.
 type Cancellation struct {
 	By  string // a person's or a program's name; printable, at most 256 bytes
 	Why string // becomes the Message of the action's [RejectedError]
+
+	// Stop makes Cancel keep a request that may have arrived from being sent again. Cancel still
+	// returns [ErrTooLate], and the action is on hold, as if its intent had expired: a lookup may
+	// confirm or disprove it, and otherwise it needs a review. A [Resend] undoes the stop.
+	Stop bool
 }

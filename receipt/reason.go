@@ -19,6 +19,10 @@ const (
 	ReasonInFlight    Reason = "in_flight"   // the service is still processing the request
 	ReasonAuth        Reason = "auth"        // status 401, 403 or 407, or Target.Auth failed
 
+	// ReasonPaused means that an operator has paused the target, and that the request waits for the
+	// end of that pause. It is never recorded in the log.
+	ReasonPaused Reason = "paused"
+
 	// These resolve themselves once the configuration is corrected.
 	ReasonUnknownTarget      Reason = "unknown_target"      // the program has no target that accepts the request
 	ReasonNewerVersion       Reason = "newer_version"       // the job was written by a newer version of this library
@@ -48,7 +52,10 @@ const (
 // These are the reasons for rejections.
 const (
 	ReasonRejected Reason = "rejected" // by the service, or by an operator's decision about a hold
-	ReasonCanceled Reason = "canceled" // withdrawn before any request may have arrived
+
+	// ReasonCanceled means that the action was withdrawn. If it was stopped after a request may
+	// have arrived, it is held with this reason instead, as for ReasonExpired.
+	ReasonCanceled Reason = "canceled"
 
 	// ReasonExpired means that Intent.Expires has passed. If a request may have arrived, the action
 	// is held with this reason instead, or abandoned if its target sets InDoubt.

@@ -68,6 +68,7 @@ func Send(ctx context.Context, log store.Store, in intent.Intent, target intentl
 //   - If it is recorded with a different request, the error matches [intentlog.ErrMismatch].
 //   - If an earlier action of the job is still open, the error is that action's
 //     [intentlog.HeldError] or [intentlog.PendingError], with Waiting set.
+//   - If a [Pause] covers its target, it is recorded, and the error is an [intentlog.HeldError].
 //   - If the intent is invalid or has expired, the error matches [intentlog.ErrNoEffect].
 //   - If an operator has given up the job, the error matches [intentlog.ErrGivenUp].
 //   - If the store failed, the intent may have been recorded anyway. Call Record again. If that
@@ -178,9 +179,9 @@ func claimOf(c *engine.Claim) *Claim {
 // yourself.
 //
 // Send follows no redirects and never retries, even after a 401. It sends nothing if ctx has
-// already ended, if Ready or Auth fails, if the target has no Base, or if the claim is no longer
-// valid. Unless the action has expired or been taken over, it then returns an [intentlog.HeldError]
-// and records that nothing was sent, so Recover can offer the request again.
+// already ended, if Ready or Auth fails, if the target is paused or has no Base, or if the claim is
+// no longer valid. Unless the action has expired or been taken over, it then returns an
+// [intentlog.HeldError] and records that nothing was sent, so Recover can offer the request again.
 //
 // Canceling ctx interrupts an HTTP request, which leaves its outcome unknown. It doesn't interrupt
 // a target's Send function, which only Timeout limits.
@@ -292,12 +293,15 @@ func Report(ctx context.Context, log store.Store, job, name string, contract rec
 	return err
 }
 
-// Cancel withdraws an action, so that it is never sent. It returns [intentlog.ErrTooLate] if one of
-// the action's requests may have arrived, and [intentlog.ErrNotRecorded] if it isn't recorded. A
-// nil error means that the action had no effect and never will. While a claim for the action is
-// outstanding, Cancel waits for up to a minute.
+// Cancel withdraws an action, so that it is never sent. A nil error means that the action had no
+// effect and never will.
+//
+// If one of the action's requests may have arrived, Cancel returns [intentlog.ErrTooLate], and
+// [Recover] may still retry it unless c.Stop is set. If the action isn't recorded, the error matches
+// [intentlog.ErrNotRecorded]. While a claim for the action is outstanding, Cancel waits for up to a
+// minute.
 func Cancel(ctx context.Context, log store.Store, job, name string, c intentlog.Cancellation) error {
-	_, err := engine.New(log, engine.Options{}).Cancel(ctx, job, name, c.By, c.Why)
+	_, err := engine.New(log, engine.Options{}).Cancel(ctx, job, name, c)
 	return err
 }
 

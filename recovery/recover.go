@@ -17,6 +17,7 @@ import (
 	"github.com/intentlog/intentlog/internal/duration"
 	"github.com/intentlog/intentlog/internal/engine"
 	"github.com/intentlog/intentlog/internal/history"
+	"github.com/intentlog/intentlog/internal/ids"
 	"github.com/intentlog/intentlog/internal/ready"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
@@ -132,6 +133,9 @@ func (opts *Options) engine(log store.Store, services func(context.Context, stri
 // keep the others from being decided, but Recover can fail with [store.ErrCorrupt] if the store has
 // no List method.
 //
+// For each [Pause], Recover returns one HoldUnknown with [receipt.ReasonPaused], in place of the
+// retries that wait for it. Its Message says how many there are. Lookups go on.
+//
 // # Outages and rate limits
 //
 // Recover never sleeps. It decides HoldUnknown instead of Retry while the target's Ready fails, and
@@ -162,7 +166,7 @@ func Recover(ctx context.Context, log store.Store, lookup ReceiptLookup, opts *O
 		return nil, fmt.Errorf("recover: %w", err)
 	}
 
-	decisions, err := decideAll(ctx, found.plans, opts.LookupTimeout)
+	decisions, err := found.decideAll(ctx, opts.LookupTimeout)
 	if err != nil {
 		return nil, fmt.Errorf("recover: %w", err)
 	}
@@ -210,7 +214,9 @@ func readLog(ctx context.Context, log store.Store, e *engine.Engine) (*findings,
 }
 
 // decideAll runs the lookups of the plans concurrently, and returns their decisions.
-func decideAll(ctx context.Context, plans []*engine.Plan, timeout time.Duration) ([]Decision, error) {
+func (r *findings) decideAll(ctx context.Context, timeout time.Duration) ([]Decision, error) {
+	plans := r.plans
+
 	// A rate limit lets only the first lookups through. In a fixed order, those could be the same
 	// old holds on every pass.
 	rand.Shuffle(len(plans), func(i, j int) { plans[i], plans[j] = plans[j], plans[i] })
@@ -232,6 +238,8 @@ func decideAll(ctx context.Context, plans []*engine.Plan, timeout time.Duration)
 		return nil, err
 	}
 
+	plans = engine.HoldPaused(plans, r.pauses, r.pausesAt)
+
 	// The checks come last, so that one that hangs takes no time from the lookups.
 	engine.HoldUnready(ctx, plans)
 	if err := ctx.Err(); err != nil {
@@ -252,6 +260,9 @@ type findings struct {
 
 	plans   []*engine.Plan
 	damaged []Decision
+
+	pauses   history.Pauses // Apply checks again, so they may be out of date.
+	pausesAt time.Time      // by the store's clock
 }
 
 // add collects the plans for one job.
@@ -261,17 +272,27 @@ func (r *findings) add(h store.History) {
 		r.addDamaged(h.Job, err)
 	}
 	r.plans = append(r.plans, plans...)
+
+	if h.Job == ids.Pauses && err == nil {
+		all, _ := history.ReadPauses(&h) // Plans has validated it.
+		r.pauses = all.At(h.Now)
+		r.pausesAt = h.Now
+	}
 }
 
 func (r *findings) addDamaged(job string, err error) {
+	message := err.Error()
+	if job == ids.Pauses { // The advice must survive Clip.
+		message = engine.PauseError(decide.Mark(errors.New("nothing is sent, because the pauses can't be read"), err)).Error()
+	}
 	r.damaged = append(r.damaged, decisionOf(&engine.Plan{Outcome: engine.Outcome{
-		Request: receipt.Request{Job: job, MayHaveArrived: true}, Reason: history.ReasonOf(err), Message: decide.Clip(err.Error()),
+		Request: receipt.Request{Job: job, MayHaveArrived: true}, Reason: history.ReasonOf(err), Message: decide.Clip(message),
 	}}))
 }
 
 // loadEach reads the open jobs one at a time. Unlike a scan, this shows which ones are damaged.
 func (r *findings) loadEach(ctx context.Context, log store.Store, lister engine.Lister) error {
-	jobs := map[string]bool{}
+	jobs := map[string]bool{ids.Pauses: true}
 	if err := engine.List(ctx, lister, store.Filter{}, func(e store.Entry) { jobs[e.Job] = true }); err != nil {
 		return err
 	}
@@ -376,7 +397,7 @@ func (k *Kind) UnmarshalText(text []byte) error {
 // [Decision.Apply].
 type Decision struct {
 	// Request is the action's recorded request. For a damaged job it has only Job and
-	// MayHaveArrived.
+	// MayHaveArrived, and for a pause only Job and Recorded.
 	receipt.Request
 
 	// Kind says what to do.
@@ -425,7 +446,7 @@ func (d Decision) Apply(ctx context.Context) (*Claim, error) {
 }
 
 // String returns the action ID, the kind and the reason. It also says if the target's Ready has
-// failed.
+// failed, and describes a pause.
 func (d Decision) String() string {
 	s := fmt.Sprintf("%s: %s", cmp.Or(d.Intent.Action, d.Job), d.Kind)
 	if d.Reason != "" {
@@ -433,6 +454,9 @@ func (d Decision) String() string {
 	}
 	if ready.IsFailure(d.Reason, d.Message) {
 		s += ": " + ready.Failed
+	}
+	if d.Reason == receipt.ReasonPaused {
+		s += ": " + d.Message
 	}
 	return s
 }

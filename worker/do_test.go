@@ -78,15 +78,20 @@ func TestDo(t *testing.T) {
 
 func TestDoAppendsTwice(t *testing.T) {
 	var calls []string
-	log := memstore.New(&memstore.Options{Fault: func(op, _ string, _ []store.Event) (before, after error) {
+	log := memstore.New(&memstore.Options{Fault: func(op, job string, _ []store.Event) (before, after error) {
 		if op != "Heartbeat" {
-			calls = append(calls, op)
+			calls = append(calls, op+" "+job)
 		}
 		return nil, nil
 	}})
-	_, err := open(t, log, "w", (&fakeService{}).target(keysForDay)).Do(t.Context(), "order", "charge", pay(1))
-	require.NoError(t, err)
-	require.Equal(t, []string{"Append", "Append"}, calls)
+	synctest.Test(t, func(t *testing.T) {
+		w := open(t, log, "w", (&fakeService{}).target(keysForDay))
+		for _, job := range []string{"first", "second"} {
+			_, err := w.Do(t.Context(), job, "charge", pay(1))
+			require.NoError(t, err)
+		}
+	})
+	require.Equal(t, []string{"Load intentlog:pauses", "Append first", "Append first", "Append second", "Append second"}, calls)
 }
 
 // The log shows each request that may arrive before it is sent.

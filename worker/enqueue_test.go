@@ -13,6 +13,7 @@ import (
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/history"
+	"github.com/intentlog/intentlog/internal/ids"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/memstore"
@@ -85,7 +86,9 @@ type loadCounter struct {
 }
 
 func (s loadCounter) Load(ctx context.Context, job string) (store.History, error) {
-	*s.n++
+	if job != ids.Pauses {
+		*s.n++
+	}
 	return s.Store.Load(ctx, job)
 }
 

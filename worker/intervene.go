@@ -39,9 +39,9 @@ func (w *Worker) Report(ctx context.Context, job, name string, object []byte) er
 // because the service is unreachable or is turning requests away, as with status 429.
 //
 // A nil error means that the action had no effect and never will, which includes an action that was
-// already rejected. If a request may have arrived, Cancel returns [intentlog.ErrTooLate] and
-// changes nothing. Outside a Job, if the action isn't recorded, the error matches
-// [intentlog.ErrNotRecorded], and a later call can still perform it.
+// already rejected. If a request may have arrived, Cancel returns [intentlog.ErrTooLate],
+// and recovery goes on with the action unless c.Stop is set. Outside a Job, if the action isn't
+// recorded, the error matches [intentlog.ErrNotRecorded], and a later call can still perform it.
 //
 // Cancel blocks while another call has claimed the job. If that call is in another worker and makes
 // no progress for a minute, Cancel returns [intentlog.ErrJobBusy].
@@ -56,14 +56,14 @@ func (w *Worker) Cancel(ctx context.Context, job, name string, c intentlog.Cance
 	run := runOf(ctx, w, job) // nil outside of Worker.Job
 	if run == nil || run.returned.Load() {
 		return w.intervene(ctx, span, func(ctx context.Context) (engine.Outcome, error) {
-			return w.engine.Cancel(ctx, job, name, c.By, c.Why)
+			return w.engine.Cancel(ctx, job, name, c)
 		})
 	}
 
 	ctx = run.contextFor(ctx, step{name: name})
 	return run.withdraw(name, func() error {
 		return w.intervene(ctx, span, func(ctx context.Context) (engine.Outcome, error) {
-			return run.run.Cancel(ctx, name, c.By, c.Why)
+			return run.run.Cancel(ctx, name, c)
 		})
 	})
 }

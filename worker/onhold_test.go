@@ -134,8 +134,8 @@ func TestOnHoldForOtherProcesses(t *testing.T) {
 
 	runBubble(t, "sweeps_read_only_the_index", func(t *testing.T) {
 		var views atomic.Int32
-		st := memstore.New(&memstore.Options{Fault: func(op, _ string, _ []store.Event) (before, after error) {
-			if op == "View" {
+		st := memstore.New(&memstore.Options{Fault: func(op, job string, _ []store.Event) (before, after error) {
+			if op == "View" && job == "order" {
 				views.Add(1)
 			}
 			return nil, nil

@@ -8,6 +8,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/intentlog/intentlog/internal/decide"
+	"github.com/intentlog/intentlog/internal/engine"
+	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/storeadmin"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
@@ -24,8 +26,8 @@ type Stats struct {
 	Backlog  []BacklogStats // active jobs, by target
 	Breakers []BreakerStats // open circuit breakers, oldest first
 
-	// Oldest is when the oldest held or active request was recorded, and OldestPending is the same
-	// for pending requests. Each is zero if there is no such request.
+	// Oldest is when the oldest held or active request was recorded, unless it waits for a pause to
+	// end. OldestPending is the same for pending requests. Each is zero if there is no such request.
 	Oldest, OldestPending time.Time
 
 	// OldestWaiting is the time of the last event of the job that has been waiting longest for a call
@@ -58,6 +60,9 @@ type BacklogStats struct {
 	Target string
 	Jobs   int
 	Oldest time.Time // when the oldest of the requests was recorded
+	// Paused reports that an operator has paused the target. Its holds that would resolve by
+	// themselves then count as active, because they can't be retried.
+	Paused bool
 }
 
 // BreakerStats describes an open circuit breaker: see Target.BreakerThreshold. Each worker has its
@@ -80,8 +85,13 @@ type BreakerStats struct {
 func (w *Worker) Stats(ctx context.Context) (Stats, error) {
 	var s Stats
 	groups, err := w.countJobs(ctx)
+	var paused history.Pauses
+	if i := slices.IndexFunc(groups, func(g store.Group) bool { return history.IsPauseEntry(g.State, g.Reason) }); i >= 0 && err == nil {
+		groups = slices.Delete(groups, i, i+1)
+		paused, err = w.lastingPauses(ctx)
+	}
 	if err == nil {
-		s.addJobs(groups)
+		s.addJobs(groups, paused)
 		err = s.countUndelivered(ctx, w.log)
 	}
 	if err == nil && s.Waiting > 0 {
@@ -121,31 +131,39 @@ func (w *Worker) countJobs(ctx context.Context) ([]store.Group, error) {
 	return groups, err
 }
 
-func (s *Stats) addJobs(groups []store.Group) {
+func (w *Worker) lastingPauses(ctx context.Context) (history.Pauses, error) {
+	all, now, err := engine.ViewPauses(ctx, w.log)
+	return all.At(now), err
+}
+
+func (s *Stats) addJobs(groups []store.Group, paused history.Pauses) {
 	for _, g := range groups {
-		switch g.State {
-		case store.Held:
-			reason := receipt.Reason(g.Reason)
+		reason := receipt.Reason(g.Reason)
+		switch {
+		case decide.WaitsForWorker(g) && paused.Of(g.Target) != nil:
+			s.Active += g.Jobs
+			s.addBacklog(g, true)
+		case g.State == store.Held:
 			s.Held += g.Jobs
 			s.Holds = append(s.Holds, HeldStats{g.Target, reason, decide.AutoResolves(reason, g.Manual), g.Jobs})
 			s.Oldest = earlier(s.Oldest, g.Oldest)
-		case store.Pending:
+		case g.State == store.Pending:
 			s.Pending += g.Jobs
 			s.OldestPending = earlier(s.OldestPending, g.Oldest)
-		case store.Waiting:
+		case g.State == store.Waiting:
 			s.Waiting += g.Jobs
 		default:
 			s.Active += g.Jobs
 			s.Oldest = earlier(s.Oldest, g.Oldest)
-			s.addBacklog(g)
+			s.addBacklog(g, false)
 		}
 	}
 }
 
-func (s *Stats) addBacklog(g store.Group) {
+func (s *Stats) addBacklog(g store.Group, isPaused bool) {
 	i := slices.IndexFunc(s.Backlog, func(b BacklogStats) bool { return b.Target == g.Target })
 	if i < 0 {
-		s.Backlog = append(s.Backlog, BacklogStats{Target: g.Target, Jobs: g.Jobs, Oldest: g.Oldest})
+		s.Backlog = append(s.Backlog, BacklogStats{Target: g.Target, Jobs: g.Jobs, Oldest: g.Oldest, Paused: isPaused})
 		return
 	}
 

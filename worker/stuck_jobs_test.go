@@ -172,6 +172,13 @@ func stuckJobs() map[string]stuckJob {
 				checkAfter(time.Hour, in)(t, w, st)
 			},
 		},
+		"canceled": {
+			reason: receipt.ReasonCanceled, contract: keysForDay, responses: lost, exits: inDoubt,
+			enter: func(t *testing.T, w *worker.Worker, _ *memstore.Store) {
+				charge(t, w)
+				require.ErrorIs(t, w.Cancel(t.Context(), "order", "charge", intentlog.Cancellation{Stop: true}), intentlog.ErrTooLate)
+			},
+		},
 		"restored": {reason: receipt.ReasonRestored, exits: inDoubt, enter: func(t *testing.T, w *worker.Worker, st *memstore.Store) {
 			enqueued(t, w, st)
 			holdRestored(t, st)
@@ -236,7 +243,7 @@ func TestEveryStateHasAnExit(t *testing.T) {
 func TestEveryReasonIsTestedForAnExit(t *testing.T) {
 	tested := map[receipt.Reason]bool{
 		receipt.ReasonRejected:     true, // not a hold
-		receipt.ReasonCanceled:     true, // not a hold
+		receipt.ReasonPaused:       true, // It is never recorded, and the exit is Resume.
 		receipt.ReasonNewerVersion: true, // The exit is an upgrade, since only the newer version can read the job.
 	}
 	for _, job := range stuckJobs() {

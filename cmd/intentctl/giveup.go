@@ -6,6 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/intentlog/intentlog/internal/explain"
+	"github.com/intentlog/intentlog/internal/ids"
 	"github.com/intentlog/intentlog/store"
 )
 
@@ -36,6 +37,10 @@ To see which jobs are waiting for their code to run, use "intentctl list --state
 }
 
 func giveUp(ctx context.Context, t *tool, log store.WorkerStore, r explain.Ruling, args []string) error {
+	if args[0] == ids.Pauses {
+		return ids.CheckJob(args[0])
+	}
+
 	job, id, err := findAction(ctx, log, args)
 	if err != nil {
 		return err

@@ -57,6 +57,7 @@ in different ways, they are joined, as in 503+timeout.
 
 To support monitoring, the command exits with status 3 if:
   - a request is on hold, or has been waiting too long for a worker,
+  - a pause without --until has lasted for an hour,
   - a circuit breaker is open because a service keeps failing,
   - a job has waited for an hour for the program to finish its code,
   - outcomes aren't reaching the program's outcome handler, or
@@ -84,11 +85,15 @@ func (l *lister) list(ctx context.Context, log store.WorkerStore) error {
 		return err
 	}
 
+	notes := *l.tool
+	if l.csv || l.json {
+		notes.stdout = l.stderr
+	}
+	printPauses(&notes, o.Pauses(q.Target))
+
 	var matches int
-	warningsOut := l.stdout
 	switch {
 	case l.csv || l.json:
-		warningsOut = l.stderr
 		matches, err = l.export(ctx, log, q)
 	case !isCounted(q) || l.largest:
 		matches, err = l.printTable(ctx, log, o, q)
@@ -109,7 +114,7 @@ func (l *lister) list(ctx context.Context, log store.WorkerStore) error {
 		warnings = explain.LossWarning(ctx, log)
 	}
 	for _, warning := range warnings {
-		printf(warningsOut, "%s\n", warning)
+		notes.printf("%s\n", warning)
 	}
 
 	hasHolds := q.SelectsHolds() && matches > 0

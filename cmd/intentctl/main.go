@@ -136,6 +136,7 @@ files work as they do with psql.
 	}{
 		{"Inspect:", []*cobra.Command{listCommand(t), traceCommand(t), findCommand(t)}},
 		{"Decide:", append(resolveCommands(t), cancelCommand(t), giveUpCommand(t), reportCommand(t), recoverCommand(t))},
+		{"Stop sending:", []*cobra.Command{pauseCommand(t), resumeCommand(t)}},
 		{"Serve:", []*cobra.Command{serveCommand(t), proxyCommand(t)}},
 		{"Maintain:", []*cobra.Command{verifyCommand(t), reindexCommand(t), eraseCommand(t), expireCommand(t), deleteCommand(t), backupCommand(t), restoredCommand(t), migrateCommand(t), createCommand(t)}},
 	} {

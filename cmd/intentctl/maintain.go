@@ -24,7 +24,9 @@ func eachJob(ctx context.Context, log store.WorkerStore, all bool, fn func(*expl
 		if timeline.State() == explain.Unread {
 			return timeline.Err
 		}
-		fn(timeline)
+		if !timeline.IsPauses() {
+			fn(timeline)
+		}
 		return nil
 	})
 }

@@ -25,6 +25,8 @@ func nextStep(t *explain.Timeline) string {
 
 	a := t.Subject()
 	switch {
+	case t.IsPauses() && t.Job.Index().State != store.Ended:
+		return "the log keeps its pauses in this job; end them with intentctl resume, which also closes the job if they have run out"
 	case slices.Contains(t.Cancelable(), a):
 		return fmt.Sprintf("action %q hasn't reached its service; wait for it to be sent, or use intentctl cancel %s", a.ID, a.ID)
 	case t.State() == explain.OnHold:

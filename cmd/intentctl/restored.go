@@ -97,6 +97,9 @@ func holdRestored(ctx context.Context, t *tool, log store.WorkerStore, yes bool)
 	for _, line := range explain.MissingJobs(ctx, log) {
 		t.printf("%s\n", t.log.redact(line))
 	}
+	if err := printRestoredPauses(ctx, t, log); err != nil {
+		return err
+	}
 	if !yes {
 		t.printf("%s would be put on hold.\n"+dryRun, explain.Requests(requests))
 		return nil
@@ -120,5 +123,17 @@ func holdRestored(ctx context.Context, t *tool, log store.WorkerStore, yes bool)
 		}
 	}
 	t.printf("%s put on hold. To see all holds: intentctl list\n", explain.Count(requests, "request was", "requests were"))
+	return nil
+}
+
+// printRestoredPauses prints the pauses that the log has now, which may not be those that it had.
+func printRestoredPauses(ctx context.Context, t *tool, log store.WorkerStore) error {
+	o, err := explain.ReadOverview(ctx, log)
+	if err != nil {
+		return err
+	}
+
+	printPauses(t, o.Pauses(""))
+	t.printf("The log has %s. A later pause or resume is lost, so repeat it before you start a worker.\n", explain.Count(len(o.Pauses("")), "pause", "pauses"))
 	return nil
 }

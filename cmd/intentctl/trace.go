@@ -36,7 +36,7 @@ func traceCommand(t *tool) *cobra.Command {
 				}
 
 				timeline.HideMessages = t.hide
-				printSituation(t, timeline)
+				printSituation(t, timeline, explain.PauseNote(ctx, log, timeline))
 				printSteps(t, timeline)
 				return nil
 			})
@@ -48,9 +48,9 @@ func traceCommand(t *tool) *cobra.Command {
 
 // printSituation prints the state of the job and its actions, why it is on hold, and the commands
 // that apply to it.
-func printSituation(t *tool, timeline *explain.Timeline) {
+func printSituation(t *tool, timeline *explain.Timeline, pauseNote string) {
 	t.printf("%s: %s\n", timeline.ID, timeline.State())
-	if summary := timeline.Summary(); summary != "" {
+	if summary := strings.TrimSpace(timeline.Summary() + " " + pauseNote); summary != "" {
 		t.printf("%s\n", summary)
 	}
 	for _, f := range timeline.Schedule() {

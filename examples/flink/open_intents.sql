@@ -7,4 +7,4 @@ WHERE r.event_type = 'ACTION_REQUESTED' AND NOT EXISTS (
   SELECT 1 FROM events_by_id AS o
   WHERE o.job_id = r.job_id AND o.action_id = r.action_id AND (
     o.event_type IN ('ACTION_CONFIRMED', 'RECONCILED', 'ACTION_REJECTED')
-    OR o.event_type = 'HOLD_RESOLVED' AND JSON_VALUE(o.detail, '$.decision') <> 'retry'));
+    OR o.event_type = 'HOLD_RESOLVED' AND JSON_VALUE(o.detail, '$.decision') NOT IN ('retry', 'stop')));

@@ -167,7 +167,7 @@ func (f Facts) whileUnsent() Step {
 func (f Facts) whileInDoubt() Step {
 	f = f.setAsideFailedLookup()
 	refusal := f.refusal()
-	needsReview := f.Action.Status == history.Held && (refusal != "" || f.Action.Hold.Manual || f.wasUnexpected())
+	needsReview := f.Action.Status == history.Held && (refusal != "" || f.Action.Hold.Manual || f.wasUnexpected() || f.heldFor(receipt.ReasonCanceled))
 
 	switch {
 	case f.NoTarget != nil && needsReview:
@@ -190,6 +190,8 @@ func (f Facts) whileInDoubt() Step {
 		return f.expiry()
 	case f.Expired() && f.Lookup.Is(Absent) && f.Terms.Settles > 0:
 		return f.hold(receipt.ReasonInFlight) // Time will make the absence final.
+	case f.Action.Stop != nil:
+		return f.stuck(receipt.ReasonCanceled)
 	case f.Expired():
 		return f.stuck(receipt.ReasonExpired)
 
@@ -252,6 +254,9 @@ func rejection(evidence *Result, from string) Step {
 }
 
 func (f Facts) expiry() Step {
+	if stop := f.Action.Stop; stop != nil {
+		return Step{Verb: Reject, Reason: receipt.ReasonCanceled, Message: stop.Reason, By: stop.By}
+	}
 	return Step{Verb: Reject, Reason: receipt.ReasonExpired, Message: "expired at " + f.Expires.UTC().Format(time.RFC3339)}
 }
 

@@ -280,7 +280,7 @@ func TestGolden(t *testing.T) {
 			f.Lookup = nil
 			return describe(Report(f, report))
 		}},
-		{"What follows from a cancellation", []column{endedLogs}, func(f Facts) string { return describe(Cancel(f, "", "")) }},
+		{"What follows from a cancellation", []column{endedLogs}, func(f Facts) string { return describe(Cancel(f, intentlog.Cancellation{})) }},
 	} {
 		fmt.Fprintf(&b, "# %s\n", table.title)
 		w := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)

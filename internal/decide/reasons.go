@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/intentlog/intentlog/receipt"
+	"github.com/intentlog/intentlog/store"
 )
 
 // policy says how holds with a given reason are treated.
@@ -39,6 +40,7 @@ var reasons = map[receipt.Reason]policy{
 	receipt.ReasonRetryRejected:  {refusal: true, first: time.Second, longest: time.Hour},
 	receipt.ReasonOverdue:        {first: time.Hour, longest: time.Hour},
 	receipt.ReasonExpired:        {first: time.Second, longest: time.Hour},
+	receipt.ReasonCanceled:       {first: time.Second, longest: time.Hour},
 
 	receipt.ReasonContradicted:    {},
 	receipt.ReasonDuplicateEffect: {},
@@ -50,4 +52,10 @@ var reasons = map[receipt.Reason]policy{
 // AutoResolves reports whether a hold is expected to resolve without an operator.
 func AutoResolves(reason receipt.Reason, manual bool) bool {
 	return reasons[reason].transient && !manual
+}
+
+// WaitsForWorker reports whether a group of jobs needs only a worker to go on, so that a pause of
+// their target is what delays them.
+func WaitsForWorker(g store.Group) bool {
+	return g.State == store.Active || (g.State == store.Held && AutoResolves(receipt.Reason(g.Reason), g.Manual))
 }

@@ -30,9 +30,13 @@ func (f Facts) MayHaveArrived() bool {
 	return a.MayHaveArrived()
 }
 
-// Expired reports whether it is too late to begin a request. If the store's clock was set back, the
-// caller's own clock counts too.
-func (f Facts) Expired() bool {
+// Expired reports whether it is too late to begin a request. An action that was stopped counts as
+// expired, so the same rules decide what becomes of it.
+func (f Facts) Expired() bool { return f.Action.Stop != nil || f.IsPastExpires() }
+
+// IsPastExpires reports whether the intent itself has expired. If the store's clock was set back,
+// the caller's own clock counts too.
+func (f Facts) IsPastExpires() bool {
 	return !f.Expires.IsZero() && (!f.Now.Before(f.Expires) || !f.LocalNow.Before(f.Expires))
 }
 

@@ -79,6 +79,17 @@ func (j *journal) appendWithClaim(ctx context.Context, claim history.Claim, even
 	return j.appendAsIs(ctx, slices.Insert(events, 0, event{typ: store.Started, detail: encode(claim)}))
 }
 
+// appendUnclaimed appends a claim that names no worker, followed by events. The call's next event
+// then needs a new claim.
+func (j *journal) appendUnclaimed(ctx context.Context, claim history.Claim, events ...event) error {
+	if err := j.appendWithClaim(ctx, claim, events); err != nil {
+		return err
+	}
+	j.formerIDs = append(j.formerIDs, j.id)
+	j.id = ids.Random()
+	return nil
+}
+
 // appendAsIs is like append, but adds no claim.
 func (j *journal) appendAsIs(ctx context.Context, events []event) error {
 	after := j.state.Head

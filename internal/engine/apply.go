@@ -2,6 +2,7 @@ package engine
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -99,7 +100,7 @@ func (s *resolver) applyPlan(ctx context.Context, planned decide.Verb, head stor
 	}
 
 	switch {
-	case err != nil:
+	case err != nil && !errors.Is(err, errPaused):
 		return nil, actionError(s.action, err)
 	case claim != nil:
 		return claim, nil
@@ -121,6 +122,10 @@ func (s *resolver) claimPlanned(ctx context.Context, head store.Head) error {
 		// Without its secrets, the program would send a different request than the SDK did.
 		return fmt.Errorf("the request had %s, which the log doesn't keep; leave the action to a Worker that sets it in Target.Auth", strings.Join(s.req.Missing, ", "))
 	}
+
+	if err := s.heedPause(ctx); err != nil {
+		return err
+	}
 	return s.appendClaim(ctx, a, next)
 }
 
@@ -137,7 +142,11 @@ func (s *resolver) recordPlanned(ctx context.Context, planned decide.Verb, head 
 	case s.changedSince(head):
 		return nil, errOutdated
 	case next.Verb == decide.Send && planned == decide.Send && s.mayBegin(a):
-		return s.newClaim(a), nil
+		claim := s.newClaim(a) // Its age includes a wait for the pauses.
+		if err := s.heedPause(ctx); err != nil {
+			return nil, err
+		}
+		return claim, nil
 	case next.Verb == decide.Send || next.Verb == decide.LookUp || s.facts(a).IsStaleReview(next):
 		return nil, errOutdated
 	case next.Verb == decide.Done:
@@ -195,8 +204,13 @@ func (e *Engine) Record(ctx context.Context, in intent.Intent, svc *Service) (_ 
 		if err := svc.checkKeyUnused(j.state, want.Request); err != nil {
 			return decide.Mark(invalidError(in.Action, err), intentlog.ErrNoEffect)
 		}
-		return actionError(in.Action, j.append(ctx, j.workerClaim(), request))
+		return actionError(in.Action, j.appendRequest(ctx, ctx, in.Target, request))
 	})
+	if err == nil && before != nil && before.AutoResolves && j.state.Idle() {
+		if pause, _ := e.pauseOf(ctx, in.Target); pause != nil { // Without it, the outcome is still true.
+			before.explainPause(pause)
+		}
+	}
 	if err != nil || before != nil {
 		return nil, before, err
 	}
@@ -205,6 +219,7 @@ func (e *Engine) Record(ctx context.Context, in intent.Intent, svc *Service) (_ 
 	// Head makes the plan apply only for as long as this call has the claim.
 	s := j.resolverOf(j.state.Action(in.Action))
 	s.svc = svc
+	s.isRecording = true
 	claim, err := s.applyPlan(ctx, decide.Send, store.Head{})
 	return claim, nil, err
 }

@@ -240,16 +240,26 @@ func (c *Claim) serviceFor(client *http.Client, req *http.Request) (*Service, ht
 
 // checkValid returns an error if the claim no longer allows a request. A program may hold on to a
 // claim for a long time. Meanwhile the idempotency key may expire, or another program may take the
-// job over and send the request itself.
+// job over and send the request itself, or an operator may pause the target.
 //
 // It corresponds to secureClaim and the final check in [resolver.send], but never appends a new
 // claim. A claim that is used at once costs no round trip.
 func (c *Claim) checkValid(ctx context.Context) error {
 	s := c.s
-	if elapsed(c.issued) > moment {
-		err := s.journal.update(ctx, func() error { return s.journal.verify(ctx) })
-		if err != nil {
+	for {
+		if elapsed(c.issued) > moment {
+			err := s.journal.update(ctx, func() error { return s.journal.verify(ctx) })
+			if err != nil {
+				return err
+			}
+		}
+
+		verified := time.Now()
+		if err := s.checkPause(ctx); err != nil {
 			return err
+		}
+		if elapsed(verified) <= readingLifetime { // Otherwise the claim must be checked again.
+			break
 		}
 	}
 
@@ -297,6 +307,10 @@ func (c *Claim) appendResult(ctx context.Context) error {
 	s.journal.resume()
 	return s.journal.update(ctx, func() error {
 		a := s.journal.state.Action(s.action)
+		if s.pause != nil {
+			return s.giveGrantBack(ctx, a)
+		}
+
 		step, ok := c.nextStep(a)
 		if !ok {
 			return nil

@@ -22,6 +22,7 @@
 //     send.
 //   - wait.go decides how long to wait between attempts, and when to leave the rest to a later
 //     call.
+//   - paused.go keeps it from sending while its target is paused.
 //   - record.go turns a decision into events.
 //   - journal.go reads the events of one job, and append.go appends to them.
 //
@@ -41,6 +42,7 @@ import (
 	"time"
 
 	"github.com/intentlog/intentlog/internal/history"
+	"github.com/intentlog/intentlog/internal/storeadmin"
 	"github.com/intentlog/intentlog/store"
 )
 
@@ -105,12 +107,18 @@ type Engine struct {
 	enqueueCache cache         // jobs with open actions, for Enqueue
 	unreleased   chan *journal // calls whose claims [Engine.Release] must release
 
+	reading *atomic.Value // the last *reading of the pauses; shared through the store's handle if it allows that
+
 	appendErr atomic.Pointer[error] // why appends fail; nil if the last one succeeded
 }
 
 // New returns an Engine for a log.
 func New(log store.Store, opts Options) *Engine {
-	e := &Engine{Options: opts, store: log}
+	e := &Engine{Options: opts, store: log, reading: storeadmin.Of(log).Reading}
+	if e.reading == nil {
+		e.reading = new(atomic.Value)
+	}
+
 	e.Options.Lifetime = e.Options.Lifetime.withDefaults()
 	e.locks.open = e.Options.Lifetime.Open.Done()
 	e.Options.Lease = cmp.Or(e.Options.Lease, history.DefaultLease)

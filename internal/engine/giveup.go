@@ -51,13 +51,11 @@ func newActionError(action string, end history.End) error {
 // loops would then have no way out. That is safe: no request is in flight while no action is open,
 // and the function's next append fails, so that it finds the job finished.
 func (e *Engine) GiveUp(ctx context.Context, job, by, reason string) error {
-	if err := ids.Check("job ID", job, ids.Max); err != nil {
+	if err := ids.CheckJob(job); err != nil {
 		return fmt.Errorf("%w: %w", intent.ErrInvalid, err)
 	}
-	if by != "" {
-		if err := history.CheckOperator(by); err != nil {
-			return fmt.Errorf("%w: %w", intent.ErrInvalid, err)
-		}
+	if err := checkOptionalOperator(by); err != nil {
+		return err
 	}
 
 	ctx, unlock, err := e.locks.Lock(ctx, job)

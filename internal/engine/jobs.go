@@ -66,7 +66,7 @@ func CheckDeletable(h *store.History) error {
 // Actions returns the actions of a job. The result reflects every append that was acknowledged
 // before the call.
 func (e *Engine) Actions(ctx context.Context, job string) ([]Outcome, error) {
-	if err := ids.Check("job ID", job, ids.Max); err != nil {
+	if err := ids.CheckJob(job); err != nil {
 		return nil, fmt.Errorf("%w: %w", intent.ErrInvalid, err)
 	}
 
@@ -95,7 +95,7 @@ type Lister interface {
 }
 
 // List calls fn for every index entry that matches the filter. A job that changes during the
-// listing may appear twice.
+// listing may appear twice. The job of the pauses is left out.
 func List(ctx context.Context, log Lister, f store.Filter, fn func(store.Entry)) error {
 	f.Limit = 10_000 // A store may go through its whole index for each page.
 	for {
@@ -104,7 +104,9 @@ func List(ctx context.Context, log Lister, f store.Filter, fn func(store.Entry))
 			return err
 		}
 		for _, entry := range page {
-			fn(entry)
+			if !history.IsPauseEntry(entry.State, entry.Reason) {
+				fn(entry)
+			}
 		}
 		f.After = page[len(page)-1]
 	}

@@ -1,10 +1,12 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/intentlog/intentlog"
@@ -61,26 +63,33 @@ func (e *Engine) Resolve(ctx context.Context, r history.Resolution) error {
 	})
 }
 
-// Cancel rejects an action, provided that none of its requests can have arrived. If another call
-// has claimed the job, Cancel waits for it instead of taking its claim.
+// checkOptionalOperator returns an error unless by is empty or valid as an operator's name.
+func checkOptionalOperator(by string) error {
+	if err := history.CheckOperator(by); err != nil && by != "" {
+		return fmt.Errorf("%w: %w", intent.ErrInvalid, err)
+	}
+	return nil
+}
+
+// Cancel rejects an action, provided that none of its requests can have arrived. Otherwise c.Stop
+// makes it stop the action, and return [decide.ErrStopped]. If another call has claimed the job,
+// Cancel waits for it instead of taking its claim.
 //
 // It doesn't wait for a call without a claim, such as one that stands in line for the target's
 // limits, because that call would then always send first. Both must append before they have any
 // effect, and the store accepts only one.
-func (e *Engine) Cancel(ctx context.Context, job, name, by, why string) (Outcome, error) {
+func (e *Engine) Cancel(ctx context.Context, job, name string, c intentlog.Cancellation) (Outcome, error) {
 	if err := checkNames(job, name); err != nil {
 		return Outcome{}, err
 	}
-	if by != "" {
-		if err := history.CheckOperator(by); err != nil {
-			return Outcome{}, fmt.Errorf("%w: %w", intent.ErrInvalid, err)
-		}
+	if err := checkOptionalOperator(c.By); err != nil {
+		return Outcome{}, err
 	}
 
 	// The first try doesn't wait for the job's lock at all. Later ones wait only briefly, because
 	// the call that has the lock may give its claim back and then stand in line.
 	for patience := time.Duration(0); ; patience = min(2*patience+minBackoff, maxClaimedWait) {
-		out, err := e.tryCancel(ctx, job, name, by, why, patience)
+		out, err := e.tryCancel(ctx, job, name, c, patience)
 		if !errors.Is(err, errUsedLocally) {
 			return out, err
 		}
@@ -91,7 +100,7 @@ func (e *Engine) Cancel(ctx context.Context, job, name, by, why string) (Outcome
 var errUsedLocally = errors.New("another call is using the job")
 
 // tryCancel waits for the job's lock for at most patience, and otherwise continues without it.
-func (e *Engine) tryCancel(ctx context.Context, job, name, by, why string, patience time.Duration) (Outcome, error) {
+func (e *Engine) tryCancel(ctx context.Context, job, name string, c intentlog.Cancellation, patience time.Duration) (Outcome, error) {
 	briefly, stop := context.WithTimeout(ctx, patience)
 	defer stop()
 
@@ -103,20 +112,43 @@ func (e *Engine) tryCancel(ctx context.Context, job, name, by, why string, patie
 		return Outcome{}, err
 	}
 
-	out, err := e.intervene(ctx, job, name, func(s *resolver, a *history.Action) (decide.Step, error) {
-		mayBeUnsent := a.Status.Open() && a.Sent == 0
+	var step decide.Step
+	out, err := e.intervene(ctx, job, name, func(s *resolver, a *history.Action) (_ decide.Step, err error) {
+		step, err = decide.Cancel(s.facts(a), c)
+		mayAppend := (a.Status.Open() && a.Sent == 0) || step.Resolve == history.Stop
 		switch {
-		case mayBeUnsent && !isLocked && !s.journal.state.Idle():
+		case mayAppend && !isLocked && !s.journal.state.Idle():
 			return decide.Step{}, errUsedLocally
-		case mayBeUnsent && !s.journal.free():
+		case mayAppend && !s.journal.free():
 			return decide.Step{}, s.journal.await(ctx)
 		}
-		return decide.Cancel(s.facts(a), by, why)
+		return step, err
 	})
+	if err == nil && step.Resolve == history.Stop {
+		return out, actionError(ids.Action(job, name), decide.ErrStopped)
+	}
 	if !isLocked && errors.Is(err, intentlog.ErrNotRecorded) {
 		return Outcome{}, errUsedLocally // The other call may be about to record the action.
 	}
 	return out, err
+}
+
+// stopEvents returns the events that stop an action.
+//
+// The stop is a decision, because a release that doesn't know it then leaves the job alone, but
+// would retry a hold with an unknown reason. A decision needs a hold to name. Another follows it,
+// because SQL readers take an action's state from its last event.
+func (s *resolver) stopEvents(a *history.Action, step decide.Step) []event {
+	hold := eventAbout(a, store.HoldUnknown, s.facts(a).HoldAfterStop(step))
+	stop := history.Resolution{
+		Decision: history.Stop, By: cmp.Or(step.By, history.ByProgram), Reason: cmp.Or(strings.TrimSpace(step.Message), "no reason given"), Hold: a.HoldID,
+	}
+	if a.Status == history.Held {
+		return []event{eventAbout(a, store.HoldResolved, stop), hold}
+	}
+
+	stop.Hold = s.journal.nextID()
+	return []event{hold, eventAbout(a, store.HoldResolved, stop), hold}
 }
 
 // HoldRestored holds the actions of a job that appear to be unsent or in flight. Call it after

@@ -50,6 +50,10 @@ type Outcome struct {
 	// Postponed is the refusal of the target's limits, if that kept the action waiting and nothing
 	// was recorded. Otherwise it is nil.
 	Postponed *limit.DelayError
+	// Pause is what keeps the action from being sent, or nil. A scheduler should then leave the job
+	// alone for ParkedFor, or until that pause ends.
+	Pause     *history.Pause
+	ParkedFor time.Duration
 	// IsFirstSend reports that a [Recovery] found the action waiting for its first request, as
 	// after Enqueue.
 	IsFirstSend bool

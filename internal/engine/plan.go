@@ -31,6 +31,8 @@ type Plan struct {
 
 	slowRetry time.Time // when the action's last retry began, if it was slow; otherwise zero
 
+	waitsForResume bool // if its target is paused; see [HoldPaused]
+
 	nextCheck *storeadmin.Postponement // nil unless Apply has nothing else to record
 }
 
@@ -109,6 +111,7 @@ func (p *Plan) Decide(ctx context.Context, lookups *Lookups) {
 	// object would pass for a receipt without it. And an enqueued action has no recorded terms yet,
 	// not even its idempotency key.
 	needsContract := a.NeedsJudging() || a.NeedsTerms
+	p.waitsForResume = a.Accepted == "" // for these two cases
 	switch {
 	case errors.Is(s.noTarget, intentlog.ErrUnknownTarget): // Another program may own the target.
 		p.holdUnrecorded(receipt.ReasonUnknownTarget, decide.Clip(s.noTarget.Error()))
@@ -126,6 +129,7 @@ func (p *Plan) Decide(ctx context.Context, lookups *Lookups) {
 	}
 
 	p.Request = s.request(a)
+	p.waitsForResume = waitsForResume(next)
 	if next.Verb == decide.Send && p.backOff(a) {
 		return
 	}

@@ -39,7 +39,7 @@ func ReturnedError(job string) error {
 // Begin starts a run. It waits until no other run of the job is active in this process. The
 // caller must use the returned context for the function, and call End after it.
 func (e *Engine) Begin(ctx context.Context, job string) (context.Context, *Program, error) {
-	if err := ids.Check("job ID", job, ids.Max); err != nil {
+	if err := ids.CheckJob(job); err != nil {
 		return ctx, nil, fmt.Errorf("%w: %w", intent.ErrInvalid, err)
 	}
 
@@ -137,11 +137,7 @@ func (p *Program) appendClaim(ctx context.Context, events ...event) error {
 
 	// A claim that named the worker would carry a grant for the open action. A crash of the
 	// function would then leave that action in doubt, although nothing was sent.
-	if err := j.appendWithClaim(context.WithoutCancel(ctx), history.Claim{Program: true}, events); err != nil {
-		return err
-	}
-	j.id = ids.Random() // The run's next event needs a claim that names its worker.
-	return nil
+	return j.appendUnclaimed(context.WithoutCancel(ctx), history.Claim{Program: true}, events...)
 }
 
 // runLock returns the name of the lock that a run holds from Begin to End. It differs from the
@@ -240,17 +236,17 @@ func (p *Program) lockAndDo(ctx context.Context, want *Request) (Outcome, error)
 // The function will continue without the action, and may pay through another provider. So neither a
 // later run nor a delayed append may perform it. Cancel prevents both by recording an empty request
 // under its name, together with the cancellation. See [history.Action.IsPlaceholder].
-func (p *Program) Cancel(ctx context.Context, name, by, why string) (Outcome, error) {
+func (p *Program) Cancel(ctx context.Context, name string, c intentlog.Cancellation) (Outcome, error) {
 	j := p.j
-	out, err := j.engine.Cancel(ctx, j.job, name, by, why)
+	out, err := j.engine.Cancel(ctx, j.job, name, c)
 	if !errors.Is(err, intentlog.ErrNotRecorded) {
 		return out, err
 	}
 
 	a := &history.Action{ID: ids.Action(j.job, name), Digest: intent.Digest(nil)}
-	canceled := history.Hold{Reason: receipt.ReasonCanceled, Message: decide.Clip(why), By: by, Unsent: true}
+	canceled := history.Hold{Reason: receipt.ReasonCanceled, Message: decide.Clip(c.Why), By: c.By, Unsent: true}
 
-	// Encode by and why now, because the transaction can outlive this call.
+	// Encode c now, because the transaction can outlive this call.
 	request := eventAbout(a, store.ActionRequested, "")
 	rejection := eventAbout(a, store.ActionRejected, canceled)
 	_, err = lockAndTransact(ctx, p, func(ctx context.Context) (none struct{}, _ error) {
@@ -262,7 +258,7 @@ func (p *Program) Cancel(ctx context.Context, name, by, why string) (Outcome, er
 	if err != nil {
 		return Outcome{}, actionError(a.ID, err)
 	}
-	return j.engine.Cancel(ctx, j.job, name, by, why)
+	return j.engine.Cancel(ctx, j.job, name, c)
 }
 
 // OpenError reports that an open action, or another worker, blocks the job.

@@ -90,6 +90,10 @@ func (s *resolver) postpone(ctx context.Context, step decide.Step) error {
 
 // eventsOf returns the events that record a step.
 func (s *resolver) eventsOf(a *history.Action, step decide.Step) []event {
+	if step.Resolve == history.Stop {
+		return s.stopEvents(a, step)
+	}
+
 	// If the call doesn't hold the claim, append prepends a new one, under which nothing was sent.
 	unsent := !s.journal.hasClaim() || a.Grant == 0 || s.journal.hasUnusedGrant(a)
 	f := s.facts(a)

@@ -55,6 +55,9 @@ type resolver struct {
 	attempts  attempts
 	postponed *limit.DelayError // see Outcome.Postponed
 
+	pause       *history.Pause // as of the last check; nil if the target wasn't paused
+	isRecording bool           // the resolver belongs to [Engine.Record]
+
 	place      Place // nil unless Run's scheduler has started the resolver
 	isAdmitted bool  // by place
 
@@ -84,6 +87,7 @@ func (s *resolver) run(ctx context.Context) (Outcome, error) {
 			if s.lookup != nil && s.lookup.Receipt == nil {
 				s.lookup = nil
 			}
+			s.pause = nil
 
 		case errors.Is(err, intentlog.ErrJobDeleted) && s.response.Is(decide.Confirmed):
 			return s.recordOrphan(ctx), nil
@@ -95,6 +99,9 @@ func (s *resolver) run(ctx context.Context) (Outcome, error) {
 			_ = backoff.Sleep(s.engine.Options.Lifetime.Log, backoff.Exponential(minBackoff, maxBackoff, waitsForLog))
 			s.journal.failures.reset()
 			waitsForLog++
+
+		case errors.Is(err, errPaused):
+			return s.outcome(), nil
 
 		case done || err != nil:
 			return s.outcome(), err
@@ -134,6 +141,15 @@ func (s *resolver) step(ctx context.Context) (done bool, err error) {
 		return true, nil
 	case !next.HasReceipt() && !s.journal.free(): // A receipt is recorded even if the job is claimed.
 		return false, s.yield(ctx)
+	}
+
+	if waitsForResume(next) {
+		if err := s.heedPauseUnlessInterrupted(ctx); err != nil {
+			return true, err
+		}
+	}
+
+	switch {
 	case !s.admit(next):
 		return true, ErrNoRoom
 	case next.Verb == decide.Send || next.Verb == decide.LookUp:
@@ -217,6 +233,9 @@ func (s *resolver) lookUp(ctx context.Context, a *history.Action, timeout time.D
 // lookup, and doesn't use the journal.
 func (s *resolver) prepareLookup(a *history.Action) func(_ context.Context, timeout time.Duration) {
 	r := s.request(a)
+	if a.Stop != nil {
+		r.Intent.Expires = time.Now() // A lookup may be leaving the answer to a retry, which won't come.
+	}
 	span := s.span("lookup")
 	askedAt := s.journal.clock.earliest()
 	keyReplaced := s.keyReplaced || a.KeyReplaced
@@ -346,6 +365,11 @@ func (s *resolver) outcome() Outcome {
 	out.NoTarget = s.noTarget
 	if h := a.CurrentHold(); h != nil {
 		out.Message = holdMessage(*h, s.lookup)
+	}
+	if s.pause != nil && (a.Status == history.Requested || a.Status == history.Held) && a.Contradiction == nil {
+		out.explainPause(s.pause)
+		out.ParkedFor = s.parkedFor(a)
+		return out
 	}
 	if !s.endedWithResponse() {
 		if agrees(s.lookup, a) && s.lookup.Unredacted != nil {

@@ -64,8 +64,16 @@ func (s *resolver) send(ctx context.Context, a *history.Action) error {
 	}
 
 	// Then claim the request in the log, or check that the call's claim is still the latest.
+	// A pause may have begun during any of these waits.
+	if err := s.heedPauseUnlessInterrupted(ctx); err != nil {
+		return err
+	}
 	if err := s.secureClaim(context.WithoutCancel(ctx)); err != nil {
 		return err
+	}
+	secured := time.Now()
+	if err := s.heedPauseUnlessInterrupted(ctx); err != nil || elapsed(secured) > readingLifetime {
+		return err // After a long wait for the pauses, the claim must be checked again.
 	}
 
 	// Decide once more, because the idempotency key or the intent may have expired in the meantime,
@@ -255,7 +263,7 @@ const moment = 100 * time.Millisecond
 
 // secureClaim makes the store confirm that the call knows the job's whole history. If the call has
 // no unused grant, as before a retry, it does that with the append that grants one. However long
-// the call has waited before, this is its last use of the store before it sends.
+// the call has waited before, only a read of the pauses follows this before it sends.
 //
 // A nil error doesn't mean that the call may send. The request may no longer be due, or the job may
 // have changed while an acknowledgment was lost, so the caller must check mayBegin and decide

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/intentlog/intentlog/internal/ids"
 	"github.com/intentlog/intentlog/internal/limit"
 	"github.com/intentlog/intentlog/internal/storeadmin"
 	"github.com/intentlog/intentlog/store"
@@ -28,7 +29,7 @@ func openBreakers(ctx context.Context, log store.WorkerStore, q Query) ([]limit.
 	}
 
 	running := slices.DeleteFunc(workers, func(w store.Incarnation) bool { return w.Silent > staleHeartbeat })
-	return slices.DeleteFunc(limit.BreakersOf(running), func(b limit.Breaker) bool { return !matchesTarget(q.Target, b.Target) && !b.Covers(q.Target) }), nil
+	return slices.DeleteFunc(limit.BreakersOf(running), func(b limit.Breaker) bool { return !ids.MatchesTarget(q.Target, b.Target) && !b.Covers(q.Target) }), nil
 }
 
 func hasBreaker(breakers []limit.Breaker, target string) bool {

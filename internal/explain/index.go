@@ -108,7 +108,7 @@ func eachPage(ctx context.Context, log store.WorkerStore, f store.Filter, fn fun
 
 		f.After = page[len(page)-1]
 		isLast := len(page) < f.Limit
-		err = fn(page)
+		err = fn(slices.DeleteFunc(page, func(e store.Entry) bool { return history.IsPauseEntry(e.State, e.Reason) }))
 		if errors.Is(err, errEnough) {
 			return nil
 		}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/intentlog/intentlog/internal/decide"
+	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
 )
@@ -16,17 +17,26 @@ import (
 type Overview struct {
 	counts  []store.Group
 	running int // jobs that counts has as waiting, but whose functions are running
+
+	pauses    history.Pauses // those that last
+	pausesErr error          // why their job is unreadable
+	now       time.Time      // when they were read, by the log's clock
 }
 
-// ReadOverview counts the open jobs. Apart from the index, it reads only the jobs whose functions
-// may be running.
+// ReadOverview counts the open jobs. Apart from the index, it reads only the pauses, and the
+// jobs whose functions may be running.
 func ReadOverview(ctx context.Context, log store.WorkerStore) (*Overview, error) {
-	return countJobs(ctx, log, store.Filter{})
+	o, err := countJobs(ctx, log, store.Filter{})
+	if err != nil {
+		return o, err
+	}
+	return o, o.readPauses(ctx, log)
 }
 
 // countJobs returns an overview of the jobs that match f.
 func countJobs(ctx context.Context, log store.WorkerStore, f store.Filter) (*Overview, error) {
 	counts, err := log.Count(ctx, f)
+	counts = slices.DeleteFunc(counts, func(g store.Group) bool { return history.IsPauseEntry(g.State, g.Reason) })
 	slices.SortFunc(counts, func(a, b store.Group) int { return a.Oldest.Compare(b.Oldest) })
 	o := &Overview{counts: counts}
 

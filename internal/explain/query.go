@@ -8,6 +8,7 @@ import (
 
 	"github.com/intentlog/intentlog/internal/decide"
 	"github.com/intentlog/intentlog/internal/history"
+	"github.com/intentlog/intentlog/internal/ids"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
 )
@@ -105,27 +106,11 @@ func (q Query) matches(g store.Group) bool {
 		return false
 	}
 	hasState := g.State == q.state() || q.State == AnyState
-	return hasState && (q.Reason == "" || q.Reason == g.Reason) && matchesTarget(q.Target, g.Target)
+	return hasState && (q.Reason == "" || q.Reason == g.Reason) && ids.MatchesTarget(q.Target, g.Target)
 }
 
 func (q Query) matchesEntry(e store.Entry) bool {
 	return q.matches(store.Group{State: e.State, Target: e.Target, Reason: e.Reason, Manual: e.Due.IsZero()})
-}
-
-// matchesTarget reports whether a pattern selects a target. It compares whole parts of the name, so
-// that a decision for bank/tenant-1 doesn't affect bank/tenant-10.
-func matchesTarget(pattern, target string) bool {
-	prefix, anyRest := strings.CutSuffix(pattern, "*")
-	rest, hasPrefix := strings.CutPrefix(target, prefix)
-	if !hasPrefix {
-		return false
-	}
-	if anyRest || prefix == "" || rest == "" {
-		return true
-	}
-
-	// The prefix must end at a separator, on either side of the boundary.
-	return strings.ContainsAny(prefix[len(prefix)-1:]+rest[:1], separators)
 }
 
 // matchesFailure reports whether the query selects holds with the given failure. The parts of the

@@ -41,6 +41,7 @@ var holdWording = map[receipt.Reason]wording{
 	receipt.ReasonRetryRejected:  {"# refused one attempt, but the first request may have arrived.", checkRecords + " If they show only attempts that were declined, it did not happen."},
 	receipt.ReasonOverdue:        {"# accepted the request, but its result is overdue.", "It won't be sent again. Ask # for the result, then decide."},
 	receipt.ReasonExpired:        {"The request has expired, but may have reached # before then.", "It won't be sent again. " + checkRecords},
+	receipt.ReasonCanceled:       {"The request was stopped, but may have reached # before then.", "It won't be sent again. " + checkRecords},
 	receipt.ReasonRestored:       {"The log was restored from an older copy.", "# may have received the request after that copy was made. " + checkRecords},
 
 	receipt.ReasonConflict: {"# has a different request with this ID, or may know this one under another key.", "Retrying won't help. Ask a developer to find out which request is right, then decide."},

@@ -21,7 +21,8 @@ func TestEveryReasonHasWords(t *testing.T) {
 	require.NotEmpty(t, declared)
 	for _, m := range declared {
 		reason := receipt.Reason(m[1])
-		require.NotEmpty(t, holdWording[reason].title+rejections[reason].text, reason)
+		isRecorded := reason != receipt.ReasonPaused
+		require.Equal(t, isRecorded, holdWording[reason].title+rejections[reason].text != "", reason)
 	}
 	title, _ := describeHold("of_a_later\nversion", "bank", false)
 	require.Contains(t, title, `does not know: of_a_later\nversion`)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/intentlog/intentlog/internal/duration"
 	"github.com/intentlog/intentlog/internal/history"
+	"github.com/intentlog/intentlog/internal/ids"
 	"github.com/intentlog/intentlog/internal/storeadmin"
 	"github.com/intentlog/intentlog/store"
 )
@@ -52,16 +53,29 @@ func parseMoment(name, text string, now time.Time, intoDay time.Duration) (time.
 	if text == "" {
 		return time.Time{}, nil
 	}
-	if day, err := time.Parse(time.DateOnly, text); err == nil {
-		return day.Add(intoDay), nil
-	}
-	if at, err := time.Parse(time.RFC3339, text); err == nil {
+	if at, isTime := parseTime(text, intoDay); isTime {
 		return at, nil
 	}
 	if age, err := duration.Parse(text); err == nil {
 		return now.Add(-age), nil
 	}
-	return time.Time{}, fmt.Errorf("invalid %s %.40q: use a date in UTC, such as 2026-12-17, or an age, such as 12h or 7d", name, text)
+	return time.Time{}, fmt.Errorf("invalid %s %.40q: use a date or a time in UTC, such as 2026-12-17 or 2026-12-17 14:05, or an age, such as 12h or 7d", name, text)
+}
+
+// parseTime parses a date or a time, which is in UTC unless it has an offset. intoDay is as for
+// parseMoment.
+func parseTime(text string, intoDay time.Duration) (_ time.Time, isTime bool) {
+	if day, err := time.Parse(time.DateOnly, text); err == nil {
+		return day.Add(intoDay), true
+	}
+
+	text = strings.TrimSuffix(strings.ToUpper(oneLine(text)), " UTC")
+	for _, layout := range []string{time.RFC3339, "2006-01-02T15:04Z07:00", "2006-01-02T15:04:05", "2006-01-02T15:04"} {
+		if at, err := time.Parse(layout, strings.Replace(text, " ", "T", 1)); err == nil {
+			return at, true
+		}
+	}
+	return time.Time{}, false
 }
 
 // hit is one result of a search.
@@ -262,7 +276,7 @@ func (s Search) hitOf(row *Timeline, matches map[string]match) hit {
 	}
 	at := time.UnixMilli(h.ms)
 	hasState := s.State == "" || s.State == h.state || (isStateOfJobs(s.State) && s.State == row.JobState())
-	if !hasState || !matchesTarget(s.Target, target) || at.Before(s.Since) || (!s.Until.IsZero() && !at.Before(s.Until)) {
+	if !hasState || !ids.MatchesTarget(s.Target, target) || at.Before(s.Since) || (!s.Until.IsZero() && !at.Before(s.Until)) {
 		h.match = noMatch
 	}
 	return h

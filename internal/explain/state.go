@@ -103,6 +103,10 @@ func (t *Timeline) JobState() State {
 		return Newer
 	case t.Err != nil:
 		return Damaged
+	case t.IsPauses() && len(j.Pauses.At(t.Now)) > 0:
+		return InProgress
+	case t.IsPauses():
+		return Done
 	case j.Urgent() != nil:
 		return OnHold
 	case j.Open() != nil:

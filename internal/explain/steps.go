@@ -92,6 +92,9 @@ func (n *narrator) apply() error {
 		} else if mayHaveSent {
 			n.add(Step{Action: before.ID, Text: "No response was recorded. The request may have arrived.", Gap: true})
 		}
+		if c := n.job.Claim.Pause; c != nil {
+			n.pauseChanged(*c)
+		}
 		n.claimed()
 	case store.ComputeStarted:
 		n.add(Step{Text: "Computation " + Line(n.job.Computing, 100) + " started."})

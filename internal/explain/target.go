@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/intentlog/intentlog/internal/history"
+	"github.com/intentlog/intentlog/internal/ids"
 	"github.com/intentlog/intentlog/store"
 )
 
@@ -90,14 +91,14 @@ func (o *Overview) FindTarget(ctx context.Context, log store.WorkerStore, patter
 // spelling returns the pattern if it selects one of the targets, and otherwise the first form of it
 // in another case that does. It returns "" if there is none.
 func spelling(pattern string, targets ...string) string {
-	if slices.ContainsFunc(targets, func(target string) bool { return matchesTarget(pattern, target) }) {
+	if slices.ContainsFunc(targets, func(target string) bool { return ids.MatchesTarget(pattern, target) }) {
 		return pattern
 	}
 
 	slices.Sort(targets)
 	n := len(strings.TrimSuffix(pattern, "*"))
 	for _, target := range targets {
-		if len(target) >= n && strings.EqualFold(target[:n], pattern[:n]) && matchesTarget(target[:n]+pattern[n:], target) {
+		if len(target) >= n && strings.EqualFold(target[:n], pattern[:n]) && ids.MatchesTarget(target[:n]+pattern[n:], target) {
 			return target[:n] + pattern[n:]
 		}
 	}

@@ -10,15 +10,13 @@ import (
 
 	"github.com/intentlog/intentlog/internal/headers"
 	"github.com/intentlog/intentlog/internal/history"
+	"github.com/intentlog/intentlog/internal/ids"
 )
-
-// separators are the characters that divide a target's name into parts.
-const separators = "/:"
 
 // serviceOf returns the part of a target's name before its first separator. Multi-tenant programs
 // use names such as bank/tenant-17, and an outage at the bank affects all of those targets.
 func serviceOf(target string) string {
-	if i := strings.IndexAny(target, separators); i > 0 {
+	if i := strings.IndexAny(target, ids.Separators); i > 0 {
 		return target[:i]
 	}
 	return target

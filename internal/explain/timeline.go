@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/decide"
 	"github.com/intentlog/intentlog/internal/history"
@@ -97,12 +98,19 @@ func read(ctx context.Context, log store.WorkerStore, job string) *Timeline {
 	return timelineOf(job, h, err)
 }
 
-// ViewEach is like Store.Scan, but is meant for display, and works for a user who may only read.
+// ViewEach is like Store.Scan, but is meant for display, and works for a user who may only read. It
+// leaves out the job of the pauses, unless that is damaged.
 func ViewEach(ctx context.Context, log store.WorkerStore, all bool, fn func(store.History) error) error {
+	scan := log.Scan
 	if browser := storeadmin.Of(log); browser.ViewEach != nil {
-		return browser.ViewEach(ctx, all, fn)
+		scan = browser.ViewEach
 	}
-	return log.Scan(ctx, all, fn)
+	return scan(ctx, all, func(h store.History) error {
+		if h.Job == ids.Pauses && NewTimeline(h).IsPauses() {
+			return nil
+		}
+		return fn(h)
+	})
 }
 
 // batchSize is the number of jobs to read at a time.
@@ -277,7 +285,7 @@ func (t *Timeline) Cancelable() (actions []*history.Action) {
 func (t *Timeline) CanCancel() bool { return t.subject != nil && t.isCancelable(t.subject) }
 
 func (t *Timeline) isCancelable(a *history.Action) bool {
-	step, err := decide.Cancel(decide.Facts{Action: a}, "", "")
+	step, err := decide.Cancel(decide.Facts{Action: a}, intentlog.Cancellation{})
 	return err == nil && step.Verb == decide.Reject && t.Err == nil
 }
 
@@ -290,7 +298,7 @@ const GiveUpEffect = "Its code won't run again, and the job can be deleted. Anyt
 // CanGiveUp reports whether to offer giving up the job: it has no open action, but its code
 // hasn't finished.
 func (t *Timeline) CanGiveUp() bool {
-	return t.Err == nil && t.Job.Open() == nil && !t.Job.Over()
+	return t.Err == nil && t.Job.Open() == nil && !t.Job.Over() && !t.IsPauses()
 }
 
 // Summary explains the state of a request that is pending or was rejected, or of a job that is
@@ -298,6 +306,9 @@ func (t *Timeline) CanGiveUp() bool {
 func (t *Timeline) Summary() string {
 	a := t.Subject()
 	state := t.State()
+	if t.IsPauses() {
+		return "The log keeps its pauses in this job, which is open while one lasts."
+	}
 	if len(t.Job.Actions) > 1 && slices.Contains([]State{Canceled, Expired, Refused}, state) && t.subject == nil {
 		return "None of the job's requests took effect."
 	}

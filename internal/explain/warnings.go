@@ -19,15 +19,15 @@ const maxWarnings = 10
 const late = 5 * time.Minute
 
 // Warnings describes work that isn't making progress although it needs no decision: a log that has
-// lost events, open circuit breakers, requests that no worker is processing, and undelivered
-// outcomes. Pending requests never cause a warning.
+// lost events, forgotten pauses, open circuit breakers, requests that no worker is processing, and
+// undelivered outcomes. Pending requests never cause a warning.
 //
 // target filters the warnings as in a [Query]. Undelivered outcomes and unfinished jobs are only
 // included if it is empty. If hide is true, the errors of OnOutcome are left out, because they may
 // quote a response.
 func (o *Overview) Warnings(ctx context.Context, log store.WorkerStore, target string, hide bool) ([]string, error) {
 	breakers, err := openBreakers(ctx, log, Query{Target: target})
-	warnings := append(LossWarning(ctx, log), o.describeBreakers(breakers)...)
+	warnings := slices.Concat(LossWarning(ctx, log), o.pauseWarnings(target), o.describeBreakers(breakers))
 	if err != nil {
 		// The rest of the overview doesn't depend on heartbeats, so it is still worth showing.
 		warnings = append(warnings, "The workers' heartbeats could not be read, so open circuit breakers are not shown, and running jobs may count as waiting: "+Line(err.Error(), 256))
@@ -56,7 +56,8 @@ func (o *Overview) Warnings(ctx context.Context, log store.WorkerStore, target s
 	return warnings, err
 }
 
-// forgottenAfter is how long a job may wait for the program to run its function again.
+// forgottenAfter is how long a job may wait for the program to run its function again, and how long
+// a pause without an end may last.
 const forgottenAfter = time.Hour
 
 // forgottenJobs returns a warning if a job's function has failed, and nobody has called it since.
@@ -93,9 +94,9 @@ func (o *Overview) stalledJobs(ctx context.Context, log store.WorkerStore, g *Gr
 		return nil, err
 	}
 
-	// An open breaker already explains a delay, and shows that a worker is running.
+	// A pause or an open breaker already explains a delay.
 	isLate := func(e store.Entry) bool {
-		return !e.Due.IsZero() && time.Since(e.Due) > late && !hasBreaker(breakers, e.Target)
+		return !e.Due.IsZero() && time.Since(e.Due) > late && !hasBreaker(breakers, e.Target) && o.pauses.Of(e.Target) == nil
 	}
 	if i := slices.IndexFunc(entries, isLate); i >= 0 {
 		// Heartbeats can't settle this, because a Worker sends them even if it never calls Run.

@@ -26,7 +26,7 @@ type Writer struct {
 func NewWriter(ctx context.Context, log store.WorkerStore) Writer {
 	e := engine.New(log, engine.Options{Lifetime: engine.Lifetime{Open: ctx}})
 	return Writer{Log: log, Resolve: e.Resolve, GiveUp: e.GiveUp, Cancel: func(ctx context.Context, job, name, by, why string) error {
-		_, err := e.Cancel(ctx, job, name, by, why)
+		_, err := e.Cancel(ctx, job, name, intentlog.Cancellation{By: by, Why: why})
 		return err
 	}}
 }

@@ -72,6 +72,9 @@ type Action struct {
 	LoopRetries int
 	RetriedMS   int64 // when a hold was last resolved with a retry
 
+	// Stop is the decision that no more requests are sent, or nil. An operator's retry undoes it.
+	Stop *Resolution
+
 	// NeedsTerms reports that the action was enqueued, and its [Terms] aren't recorded yet. A claim
 	// must record them before the first request is sent.
 	NeedsTerms bool

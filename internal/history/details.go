@@ -46,6 +46,8 @@ type Claim struct {
 	// Terms are the service's promises for the job's open action, if Enqueue recorded the
 	// action without them.
 	Terms *Terms `json:"terms,omitempty"`
+	// Pause is set only in the job [ids.Pauses].
+	Pause *PauseChange `json:"pause,omitempty"`
 }
 
 // Lease returns LeaseMS, or its default.
@@ -220,6 +222,7 @@ const (
 	Confirm = "confirm" // the request took effect
 	Reject  = "reject"  // the request did not take effect, and must not be sent again
 	GiveUp  = "give_up" // the outcome stays unknown, and no more requests are sent
+	Stop    = "stop"    // no more requests are sent, and the action stays on hold until its outcome is known
 )
 
 // The values of Resolution.By that are not operators.
@@ -227,6 +230,9 @@ const (
 	ByLookup  = "lookup"  // a worker found that a retry is safe
 	BySetting = "setting" // the target's InDoubt
 )
+
+// ByProgram is the Resolution.By of a stop for which the program gave no name.
+const ByProgram = "program"
 
 // NewComputation returns the detail for a finished computation.
 func NewComputation(name string, result []byte) Computation {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/intentlog/intentlog/internal/ids"
 	"github.com/intentlog/intentlog/internal/test/frozen"
 	"github.com/intentlog/intentlog/store"
 )
@@ -89,7 +90,7 @@ func TestFrozenCoversEveryDetail(t *testing.T) {
 	for typ := range detailTypes {
 		covered[typ.Name()] = true
 		for _, field := range reflect.VisibleFields(typ) {
-			covered[field.Type.Name()] = true
+			covered[strings.TrimPrefix(strings.TrimPrefix(field.Type.String(), "*"), "history.")] = true
 		}
 	}
 
@@ -118,5 +119,6 @@ func TestFrozenCoversEveryDetail(t *testing.T) {
 func TestFrozenValues(t *testing.T) {
 	require.Equal(t, []string{"lookup", "report"}, []string{FromLookup, FromReport})
 	require.Equal(t, []string{"lookup", "setting"}, []string{ByLookup, BySetting})
-	require.Equal(t, []string{"retry", "confirm", "reject", "give_up"}, []string{Retry, Confirm, Reject, GiveUp})
+	require.Equal(t, []string{"retry", "confirm", "reject", "give_up", "stop"}, []string{Retry, Confirm, Reject, GiveUp, Stop})
+	require.Equal(t, "intentlog:pauses", ids.Pauses)
 }

@@ -35,6 +35,8 @@ type Job struct {
 	Finished bool // COMPLETED is recorded
 	End      End  // detail of COMPLETED
 
+	Pauses Pauses // empty unless the job is [ids.Pauses]
+
 	// ErasedMS is the commit time of the last [Erased] event, or 0. Actions and results that were
 	// recorded after it have their data.
 	ErasedMS int64
@@ -394,6 +396,10 @@ func (j *Job) claim(r *store.Record, call string) error {
 		}
 		j.grant(a, r)
 	}
+
+	if c.Pause != nil && j.ID == ids.Pauses {
+		return j.changePause(r, *c.Pause)
+	}
 	return nil
 }
 
@@ -526,6 +532,8 @@ func (j *Job) IndexAt(nowMS int64) store.Index {
 	}
 
 	switch {
+	case a == nil && len(j.Pauses) > 0:
+		x = j.pauseIndex(nowMS)
 	case j.Over():
 		x.State = store.Ended
 	case a == nil:

@@ -272,6 +272,10 @@ func (a *Action) resolve(r *store.Record) error {
 		a.settle(r, Rejected, d.By, d.Reason)
 	case GiveUp:
 		a.settle(r, Abandoned, d.By, d.Reason)
+	case Stop:
+		a.Stop = &d
+		a.Allowed = false
+		a.AllowedUnderKey = false
 	default:
 		return fmt.Errorf("%w: decision %q", ErrUnsupported, d.Decision)
 	}
@@ -315,6 +319,7 @@ func (a *Action) retry(r *store.Record, by string) error {
 		a.SettingRetries++
 	default:
 		a.OperatorRetries++
+		a.Stop = nil
 		if a.Hold.LeftSandbox {
 			a.Terms.TestHost = ""
 		}

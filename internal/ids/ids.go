@@ -56,9 +56,20 @@ func CheckName(s string) error {
 	return Check("action name", s, MaxName)
 }
 
+// Pauses is the ID of the job in which the log keeps its pauses.
+const Pauses = "intentlog:pauses"
+
+// CheckJob returns an error unless a program may use job as the ID of a job.
+func CheckJob(job string) error {
+	if job == Pauses {
+		return fmt.Errorf("job ID %q is reserved for the log's pauses; use another one, or to end a pause, resume its target", job)
+	}
+	return Check("job ID", job, Max)
+}
+
 // CheckAction returns an error unless job is a valid job ID and name a valid action name.
 func CheckAction(job, name string) error {
-	if err := Check("job ID", job, Max); err != nil {
+	if err := CheckJob(job); err != nil {
 		return err
 	}
 	return CheckName(name)

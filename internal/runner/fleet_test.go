@@ -16,6 +16,7 @@ import (
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
+	"github.com/intentlog/intentlog/internal/ids"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/memstore"
@@ -46,9 +47,12 @@ type request struct {
 
 func newFleet(t *testing.T) *fleet {
 	f := &fleet{t: t, targets: intentlog.Targets{}, calls: map[string]int{}, logger: slog.New(slog.DiscardHandler)}
-	f.log = memstore.New(&memstore.Options{Fault: func(method, _ string, _ []store.Event) (before, after error) {
+	f.log = memstore.New(&memstore.Options{Fault: func(method, job string, _ []store.Event) (before, after error) {
 		f.mu.Lock()
 		defer f.mu.Unlock()
+		if job == ids.Pauses {
+			method += " of the pauses"
+		}
 		f.calls[method]++
 		return nil, nil
 	}})

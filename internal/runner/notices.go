@@ -48,6 +48,7 @@ func urgencyOf(reason receipt.Reason, autoResolves bool) urgency {
 // A notice can outlast its job. So it has copies of the IDs, which may share memory with a request.
 type notice struct {
 	job     string
+	target  string
 	subject subject // zero until the hold was read
 	hold    string  // ID of the last hold that a call in this process returned; may be empty
 
@@ -100,6 +101,7 @@ func (n *notice) update(h engine.Outcome) {
 		*n = notice{job: n.job, subject: current, listed: n.listed}
 	}
 
+	n.target = strings.Clone(h.Request.Intent.Target)
 	urgency := urgencyOf(h.Reason, h.AutoResolves)
 	switch {
 	case urgency == lacksTarget && h.ReasonSince.After(n.lackedSince):
@@ -209,6 +211,7 @@ func (all *notices) adopt(e store.Entry, since time.Time, running alerters) {
 		return
 	}
 	n.listed = listed
+	n.target = e.Target
 	n.isStale = !isNew
 
 	reason := receipt.Reason(e.Reason)
@@ -253,6 +256,7 @@ func (all *notices) addDamaged(out engine.Outcome) bool {
 func (r *Runner) Note(ctx context.Context, out engine.Outcome) {
 	req := out.Request
 	switch {
+	case out.Pause != nil: // That is no hold. A sweep finds one that is in the log.
 	case history.IsContradiction(out.Reason) && out.HoldID != "":
 		if r.Limits.IsAlerting() { // The engine has already logged it, and the first sweep would find it.
 			r.contradictions.add(req.Job, out.HoldID)
@@ -370,7 +374,8 @@ func (r *Runner) dueHolds(ctx context.Context) (holds []engine.Outcome, markRepo
 	all.mu.Unlock()
 
 	var marks []func()
-	for _, n := range all.toRead() {
+	lasting, _ := r.pauses.get()
+	for _, n := range all.toRead(lasting) {
 		if h, mark := r.reread(ctx, n); mark != nil {
 			holds = append(holds, h)
 			marks = append(marks, mark)
@@ -398,11 +403,14 @@ func (r *Runner) dueHolds(ctx context.Context) (holds []engine.Outcome, markRepo
 // toRead returns a group of notices that are due or stale. It prefers those that need a decision,
 // so that they don't wait behind the holds of an outage, and then the newest, because a restart may
 // report thousands again.
-func (all *notices) toRead() (group []*notice) {
+func (all *notices) toRead(lasting history.Pauses) (group []*notice) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 
 	for _, n := range all.byJob {
+		if n.urgency != needsDecision && lasting.Of(n.target) != nil {
+			n.since = time.Now() // The hold gets its chance to resolve after the pause.
+		}
 		if n.isStale || n.isDue() {
 			group = append(group, n)
 		}

@@ -1,6 +1,6 @@
 // Package runner implements Worker.Run. It finds the jobs that are due and hands them to the engine
-// (scheduler.go, lane.go and place.go), alerts operators to holds (notices.go and sweep.go), and
-// deletes old jobs.
+// (scheduler.go, lane.go and place.go), alerts operators to holds (notices.go and sweep.go), watches
+// the pauses (pauses.go), and deletes old jobs.
 //
 // Nothing here decides whether a request is safe to send. But a retry that is delayed until its
 // idempotency key has expired needs manual review, or becomes a duplicate under AtLeastOnce.
@@ -48,6 +48,7 @@ type Runner struct {
 	contradictions contradictions
 	failures       *failures
 	avoided        avoided
+	pauses         pauses
 	logNewer       sync.Once                     // for the first job of a newer version
 	woken          map[store.Queue]chan struct{} // each signals that a job of its queue may be due
 }
@@ -92,6 +93,7 @@ func (r *Runner) Run(ctx context.Context) {
 	}
 
 	background.Go(func() { r.resume(ctx) })
+	background.Go(func() { r.watchPauses(ctx) })
 
 	enqueued := newScheduler(r, store.Enqueued)
 	retries := newScheduler(r, store.Retries)
@@ -238,6 +240,10 @@ func (r *Runner) recoverJob(ctx context.Context, job string, waits bool, place e
 			end(out, err)
 			found(r.unreadable(ctx, job, err))
 			return nil
+		case out.Pause != nil && out.Lookup == nil: // Nothing was done.
+			end(engine.Outcome{}, nil)
+			found(Result{out, err})
+			return nil
 		}
 
 		end(out, err)
@@ -276,7 +282,7 @@ func (r *Runner) logRecovery(ctx context.Context, out engine.Outcome, err error)
 	}
 
 	level := slog.LevelInfo
-	if out.Status == history.Pending || out.Postponed != nil { // Polling and waiting are routine.
+	if out.Status == history.Pending || out.Postponed != nil || out.Pause != nil { // Polling and waiting are routine.
 		level = slog.LevelDebug
 	}
 

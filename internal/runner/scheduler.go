@@ -181,11 +181,14 @@ func (s *scheduler) wakeLocked(d time.Duration) {
 func (s *scheduler) process(ctx context.Context, entry store.Entry, p *place) {
 	defer p.leave()
 
+	_, pauseEnds := s.pauses.get()
 	skipped := s.recoverJob(ctx, entry.Job, false, p, func(result Result) {
 		p.noteResult(result.Outcome)
 		switch {
 		case errors.Is(result.Err, history.ErrUnsupported) && len(s.Heartbeat.Others()) > 0:
 			s.release(ctx, entry, s.avoided.yield(entry.Target))
+		case result.Pause != nil:
+			s.park(ctx, entry, result.ParkedFor, pauseEnds)
 		case result.Reason == receipt.ReasonUnknownTarget:
 			s.noteUnknown(ctx, result.Request.Intent.Target)
 		}

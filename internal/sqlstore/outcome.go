@@ -50,7 +50,7 @@ func OutcomeOf(events []store.Record) (o store.Outcome, changed bool, err error)
 		o.Reason = ""
 	case a.Status == history.Rejected && a.Why != "":
 		o.Reason = receipt.ReasonRejected // an operator rejected it, so the hold's reason no longer applies
-	case o.Reason == receipt.ReasonCanceled:
+	case a.Status == history.Rejected && o.Reason == receipt.ReasonCanceled:
 		o.Message = ""
 		o.Why = a.Hold.Message
 	}

@@ -6,6 +6,7 @@ package storeadmin
 import (
 	"context"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/intentlog/intentlog/store"
@@ -43,6 +44,9 @@ type Extras struct {
 	// KeepsSchedule reports whether this process keeps a schedule of checks, as it does while it
 	// calls Due. Only a store that doesn't record the schedule in the log sets it.
 	KeepsSchedule func() bool
+
+	// Reading is where the engine keeps its last reading of the pauses. [NewOffer] sets it.
+	Reading *atomic.Value
 
 	// Retention is how long a log that deletes jobs by itself keeps them.
 	Retention time.Duration
@@ -84,7 +88,10 @@ var ErrUndelivered = fmt.Errorf("%w, because an outcome is not yet delivered to 
 type Offer struct{ extras Extras }
 
 // NewOffer returns an Offer of extras.
-func NewOffer(extras Extras) Offer { return Offer{extras} }
+func NewOffer(extras Extras) Offer {
+	extras.Reading = new(atomic.Value)
+	return Offer{extras}
+}
 
 func (o Offer) offered() Extras { return o.extras }
 

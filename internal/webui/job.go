@@ -33,6 +33,7 @@ func (srv *server) job(w http.ResponseWriter, r *http.Request, id string, f form
 	}
 
 	v := newJobView(srv.frame(r, "", "Job "+explain.Plain(t.ID)), page, f, srv.HidePayloads)
+	v.Summary = strings.TrimSpace(v.Summary + " " + explain.PauseNote(r.Context(), srv.log, t))
 	if page != t {
 		v.ID = id
 	}

@@ -2,13 +2,19 @@ package webui
 
 import (
 	"net/http"
+	"slices"
 
 	"github.com/intentlog/intentlog/internal/explain"
 	"github.com/intentlog/intentlog/store"
 )
 
-// overview shows warnings, followed by the holds and pending requests in groups.
 func (srv *server) overview(w http.ResponseWriter, r *http.Request) error {
+	return srv.showOverview(w, r, pauseForm{})
+}
+
+// showOverview shows pauses and warnings, followed by the holds and pending requests in groups. f is
+// the input to redisplay after an error.
+func (srv *server) showOverview(w http.ResponseWriter, r *http.Request, f pauseForm) error {
 	ctx := r.Context()
 	o, err := explain.ReadOverview(ctx, srv.log)
 	if err != nil {
@@ -17,6 +23,15 @@ func (srv *server) overview(w http.ResponseWriter, r *http.Request) error {
 	warnings, err := o.Warnings(ctx, srv.log, "", srv.HidePayloads)
 	if err != nil {
 		return err
+	}
+
+	// The page that follows a pause checks the name that the operator has typed.
+	pauses := o.Pauses("")
+	if target := r.URL.Query().Get("paused"); slices.ContainsFunc(pauses, func(p explain.Pause) bool { return p.Target == target }) {
+		liftDeadline(w)
+		if warning, _ := o.MissesEveryTarget(ctx, srv.log, target); warning != "" { // The pause holds even after an error.
+			warnings = slices.Insert(warnings, 0, warning)
+		}
 	}
 
 	// If there are only a few holds, list each of them below its group.
@@ -43,13 +58,17 @@ func (srv *server) overview(w http.ResponseWriter, r *http.Request) error {
 	title := "Nothing needs a decision"
 	if n := o.Jobs(manual); n > 0 {
 		title = explain.Count(n, "job needs", "jobs need") + " a decision"
+	} else if len(pauses) > 0 {
+		title = "Sending is paused"
 	} else if len(warnings) > 0 {
 		title = "Jobs are stuck"
 	}
 
-	srv.show(w, r, http.StatusOK, "overview", overviewView{
+	srv.show(w, r, f.httpStatus(), "overview", overviewView{
 		frame:     srv.frame(r, "overview", title),
 		Warnings:  warnings,
+		Pauses:    pauses,
+		Form:      f,
 		Manual:    groupViews(o.Groups(manual), entries, rows),
 		Auto:      groupViews(o.Groups(auto), entries, rows),
 		Pending:   groupViews(o.Groups(pending), nil, nil),
@@ -69,7 +88,12 @@ type overviewView struct {
 	Waiting                     int // jobs whose code has not finished
 	Warnings                    []string
 	Unheld                      string
+	Pauses                      []explain.Pause
+	Form                        pauseForm
 }
+
+// PauseEffect is the text of the form that pauses a target.
+func (overviewView) PauseEffect() string { return explain.PauseEffect }
 
 type groupView struct {
 	*explain.Group

@@ -64,6 +64,8 @@ func (srv *server) handler() http.Handler {
 	mux.Handle("GET /find", srv.showingErrors(srv.find))
 	mux.Handle("POST /check", srv.forOperators(srv.check))
 	mux.Handle("POST /decide", srv.forOperators(srv.decide))
+	mux.Handle("POST /pause", srv.forOperators(srv.pause))
+	mux.Handle("POST /resume", srv.forOperators(srv.resume))
 	mux.Handle("/", srv.showingErrors(func(http.ResponseWriter, *http.Request) error {
 		return &problem{http.StatusNotFound, "Page not found", "Check that the address is complete."}
 	}))

@@ -226,7 +226,7 @@ func TestPending(t *testing.T) {
 		require.Contains(t, page, "<h1>Nothing needs a decision</h1>")
 		require.Contains(t, page, "2,000 jobs pending")
 		require.NotContains(t, page, "warning")
-		require.Zero(t, log.read.Load(), "the overview only counts them")
+		require.EqualValues(t, 1, log.read.Load(), "the overview only counts them, and reads the pauses")
 		for _, path := range []string{"/list?state=pending&target=bank/tenant-0017", "/job?id=transfer-17"} {
 			_, page = ask(t, &bareLog{log}, path, nil)
 			require.Regexp(t, `Reference.*po_17<.*Pending since.*00:00 UTC.*Next check.*01:00 UTC.*Overdue.*8 January`, page)

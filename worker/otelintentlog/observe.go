@@ -64,7 +64,7 @@ func (t *Tracer) Observe(w *worker.Worker) error {
 		oldestPending:     gauge("intentlog.pending.oldest.age", "s", "Age of the oldest pending action."),
 		oldestWaiting:     gauge("intentlog.waiting.oldest.age", "s", "Longest time since the last event of a job whose function must run again."),
 		backlog:           gauge("intentlog.backlog", "{job}", "Jobs with a request that is waiting to be sent or in flight."),
-		oldestInBacklog:   gauge("intentlog.backlog.oldest.age", "s", "Age of the oldest request in the backlog."),
+		oldestInBacklog:   gauge("intentlog.backlog.oldest.age", "s", "Age of the oldest request in the backlog, unless its target is paused."),
 		undelivered:       gauge("intentlog.outcomes.undelivered", "{job}", "Jobs with an outcome that OnOutcome hasn't accepted yet."),
 		oldestUndelivered: gauge("intentlog.undelivered.oldest.age", "s", "Age of the oldest undelivered outcome."),
 	}
@@ -123,7 +123,9 @@ func (g *gauges) observe(ctx context.Context, o metric.Observer, w *worker.Worke
 	for _, b := range stats.Backlog {
 		target := metric.WithAttributes(attribute.String("intentlog.target", b.Target))
 		o.ObserveFloat64(g.backlog, float64(b.Jobs), target)
-		o.ObserveFloat64(g.oldestInBacklog, secondsSince(b.Oldest), target)
+		if !b.Paused {
+			o.ObserveFloat64(g.oldestInBacklog, secondsSince(b.Oldest), target)
+		}
 	}
 }
 

@@ -328,7 +328,7 @@ func (s setup) intervene(at moment, m move) result {
 	case opWebhook:
 		out, err = e.Report(ctx, jobID, actionName, []byte(m.answer.String()))
 	case opCancel:
-		out, err = e.Cancel(ctx, jobID, actionName, "", "")
+		out, err = e.Cancel(ctx, jobID, actionName, intentlog.Cancellation{})
 	case opDecide:
 		out, err = e.Action(ctx, jobID, actionName)
 		if err == nil {

@@ -206,6 +206,12 @@ func scenario(t *testing.T) []*job {
 			decide(history.Resolution{Decision: history.Confirm, By: "ada", Reason: "on the statement", Reference: "ch_7"}).
 			claim(history.Claim{Worker: billingClaim.Worker, Program: true}).completeWith(`"refunded"`).erase(),
 
+		// Only the pause of mail lasts.
+		empty(ids.Pauses).claim(history.Claim{Pause: &history.PauseChange{Target: "*"}}).
+			claim(history.Claim{Pause: &history.PauseChange{Target: "bank", UntilMS: epoch.UnixMilli() + 1}}).
+			claim(history.Claim{Pause: &history.PauseChange{Target: "mail", By: "ada", Why: "wrong prices"}}).
+			claim(history.Claim{Pause: &history.PauseChange{Target: "*", Resume: true}}),
+
 		// Open jobs that a worker must send.
 		empty("send-enqueued").claim(history.Claim{}).request("charge", charge(none)),
 		sent("send-crashed-with-key", history.Terms{Key: "key-2", KeyTTL: receipt.Forever, Replays: true}),
@@ -231,6 +237,10 @@ func scenario(t *testing.T) []*job {
 		sent("keep-held", history.Terms{KeyTTL: time.Hour, Settles: time.Minute}).held(history.Hold{
 			Reason: receipt.ReasonKeyExpired, MayHaveArrived: true, Manual: true, Terms: &history.Terms{KeyTTL: time.Minute},
 		}),
+		sent("keep-stopped", forever).held(history.Hold{Reason: receipt.ReasonTransport, MayHaveArrived: true, WaitMS: 1000}).
+			decide(history.Resolution{Decision: history.Stop, By: "ada", Reason: "wrong prices"}).
+			held(history.Hold{Reason: receipt.ReasonCanceled, Message: "wrong prices", By: "ada", Unsent: true, MayHaveArrived: true}),
+		empty("keep-paused").claim(history.Claim{}).request("mail", history.Request{Intent: intent.POST("mail", "/messages", nil)}),
 		sent("keep-unclaimed", none).held(history.Hold{Reason: receipt.ReasonNoLookup, Unclaimed: true, MayHaveArrived: true, Manual: true}),
 		sent("keep-pending", history.Terms{Settles: time.Minute, Judged: true}).
 			claim(history.Claim{Worker: billingClaim.Worker, Absent: true}).claim(billingClaim).

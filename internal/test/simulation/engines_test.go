@@ -72,7 +72,7 @@ func (p *process) call(job string) {
 	case 7:
 		_ = p.Enqueue(ctx, job, name, p.request(name))
 	case 8:
-		out, _ := p.Cancel(ctx, job, name, "", "")
+		out, _ := p.Cancel(ctx, job, name, intentlog.Cancellation{})
 		p.checkOutcome(out)
 	default:
 		out, _ := p.Do(ctx, job, p.want(name))

@@ -417,9 +417,9 @@ func (p *proxy) update(w http.ResponseWriter, r *http.Request, record func(ctx c
 	}
 }
 
-// cancel cancels an action. body is empty, or a JSON object that says who canceled it and why.
+// cancel cancels an action. body is empty, or a JSON object with the fields of a Cancellation.
 func (p *proxy) cancel(ctx context.Context, job, name string, body []byte) error {
-	var note struct{ By, Why string }
+	var note intentlog.Cancellation
 	var err error
 	if len(body) > 0 {
 		err = decodeStrictly(body, &note)
@@ -428,9 +428,9 @@ func (p *proxy) cancel(ctx context.Context, job, name string, body []byte) error
 		err = history.CheckOperator(note.By)
 	}
 	if err != nil {
-		return fmt.Errorf(`%w: the body must be empty or {"by": NAME, "why": TEXT}: %w`, intent.ErrInvalid, err)
+		return fmt.Errorf(`%w: the body must be empty or {"by": NAME, "why": TEXT, "stop": true}, in which each is optional: %w`, intent.ErrInvalid, err)
 	}
-	return p.worker.Cancel(ctx, job, name, intentlog.Cancellation{By: note.By, Why: note.Why})
+	return p.worker.Cancel(ctx, job, name, note)
 }
 
 // writeRecorded relays a response whose outcome is recorded. If the body wasn't recorded, the

@@ -38,6 +38,7 @@ import (
 	_ "github.com/intentlog/intentlog/internal/test/quiet"
 	"github.com/intentlog/intentlog/internal/test/testenv"
 	"github.com/intentlog/intentlog/receipt"
+	"github.com/intentlog/intentlog/recovery"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/memstore"
 	"github.com/intentlog/intentlog/store/pgstore"
@@ -310,6 +311,9 @@ func TestExchanges(t *testing.T) {
 			{request: "POST /-/cancel 1/a", body: `{"by":"\n"}`, want: "400"},
 			{request: "POST /-/cancel 1/a", body: `{"by":"ada","why":"not needed"}`, want: "204"},
 			{request: "POST /limited/busy 1/a", want: "422 rejected canceled", contains: "by ada: not needed"},
+			{request: "POST /bank/keyed/lost 2/a", want: "503 held transport", sends: 3},
+			{request: "POST /-/cancel 2/a", body: `{"stop":true}`, want: "409", contains: "it is stopped"},
+			{request: "POST /bank/keyed/lost 2/a", want: "503 held canceled"},
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -320,6 +324,18 @@ func TestExchanges(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestPausedTarget(t *testing.T) {
+	t.Parallel()
+	b := newBank(t)
+	log := memstore.New(nil)
+	url, _ := start(t, log, b.targets())
+	require.NoError(t, recovery.Pause(t.Context(), log.Reopen(), "bank", intentlog.Cancellation{By: "ada", Why: "wrong prices"}, time.Time{}))
+
+	exchange{request: "POST /bank/paid 1/a", want: "503 held paused", contains: "by ada: wrong prices"}.check(t, url, b)
+	exchange{request: "POST /plain/send 2/a", want: "200 confirmed", sends: 1}.check(t, url, b)
+	exchange{request: "POST /-/cancel 1/a", want: "204"}.check(t, url, b)
 }
 
 func openWorker(t *testing.T, log store.WorkerStore, targets intentlog.Targets) *worker.Worker {

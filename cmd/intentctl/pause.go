@@ -1,0 +1,157 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/intentlog/intentlog/internal/engine"
+	"github.com/intentlog/intentlog/internal/explain"
+	"github.com/intentlog/intentlog/internal/ids"
+	"github.com/intentlog/intentlog/store"
+)
+
+func pauseCommand(t *tool) *cobra.Command {
+	signature := explain.Ruling{Verdict: explain.Cancel} // Its reason has the same limits.
+	var until string
+	cmd := &cobra.Command{
+		Use:   "pause TARGET",
+		Args:  oneTarget,
+		Short: "Stop sending to a target, in every process",
+		Long: `Stop sending to a target, in every process that uses the log.
+
+The command takes two seconds. Once it has succeeded, no process starts a request to the target,
+until you resume it or --until has passed. Requests that have begun still finish. New ones are
+recorded, and are sent after the pause unless you cancel them. Lookups go on.
+
+TARGET is a name or its leading parts, in any case: bank covers bank and bank/acme, but not banking.
+A final * matches any rest, and '*' covers all targets. Pausing the same TARGET again replaces its
+pause, including its end.
+
+Time doesn't stop. Requests expire, and one that is in doubt can outlive its idempotency key, and
+then needs a decision. If an SDK brings a request's credentials, and the program's target has none,
+the program must repeat that call after the pause.
+
+"intentctl trace ` + ids.Pauses + `" shows all pauses so far.`,
+		Example: "  intentctl pause bank --by ada --why \"wrong prices\"\n  intentctl pause '*' --by ada --why \"moving the database\" --until 4h",
+		RunE: t.run(func(ctx context.Context, args []string) error {
+			if signature.By == "" || signature.Why == "" {
+				return usageErrorf(`a pause needs a name and a reason: add --by ada --why "wrong prices"`)
+			}
+			signature, err := cleanRuling(signature)
+			if err := cmp.Or(err, checkPattern(args[0])); err != nil {
+				return err
+			}
+			return t.withLog(ctx, readWrite, func(log store.WorkerStore) error { return pause(ctx, t, log, args[0], signature, until) })
+		}),
+	}
+	registerSignature(cmd, &signature)
+	cmd.Flags().StringVar(&until, "until", "", `end the pause by itself after a duration, such as 4h, or at a time in UTC, such as "2026-12-28 14:05"`)
+	return cmd
+}
+
+func resumeCommand(t *tool) *cobra.Command {
+	var signature explain.Ruling
+	cmd := &cobra.Command{
+		Use:   "resume TARGET",
+		Args:  oneTarget,
+		Short: "End a pause",
+		Long: `End the pause that was given the same TARGET. Workers start on its backlog within two seconds.
+
+If a wider pause, such as '*', still covers the target, the command names it and exits with status 1.
+Narrower pauses stay, and the command lists them.`,
+		Example: "  intentctl resume bank --by ada",
+		RunE: t.run(func(ctx context.Context, args []string) error {
+			if err := checkPattern(args[0]); err != nil {
+				return err
+			}
+			return t.withLog(ctx, readWrite, func(log store.WorkerStore) error { return resume(ctx, t, log, args[0], signature) })
+		}),
+	}
+	registerSignature(cmd, &signature)
+	return cmd
+}
+
+// oneTarget is like cobra.ExactArgs(1), but names the usual cause of too many.
+func oneTarget(_ *cobra.Command, args []string) error {
+	if len(args) != 1 {
+		return fmt.Errorf("name one target, not %d; put * in quotes, or the shell replaces it with the names of files", len(args))
+	}
+	return nil
+}
+
+func checkPattern(pattern string) error {
+	if err := ids.CheckPattern(pattern); err != nil {
+		return usageError{err}
+	}
+	return nil
+}
+
+func pause(ctx context.Context, t *tool, log store.WorkerStore, target string, signature explain.Ruling, until string) error {
+	before, now, err := engine.ViewPauses(ctx, log)
+	if err != nil {
+		return err
+	}
+	end, err := explain.ParseEnd(until, now)
+	if err != nil {
+		return usageErrorf("--until: %w", err)
+	}
+
+	if err := engine.New(log, engine.Options{}).Pause(ctx, target, signature.By, signature.Why, end); err != nil {
+		return err
+	}
+	if old := before.At(now).Named(target); old != nil && (old.By != signature.By || !old.End.Equal(end)) {
+		t.printf("This replaces an earlier pause: %s\n", old)
+	}
+
+	// The pause holds, so nothing below may look like a failure.
+	o, err := explain.ReadOverview(ctx, log)
+	var warning string
+	if err == nil {
+		printPauses(t, o.Pauses(target))
+		warning, err = o.MissesEveryTarget(ctx, log, target)
+	}
+	if err != nil {
+		warning = "the pause holds, but what it covers could not be read: " + t.log.redact(err.Error())
+	}
+	if warning != "" {
+		printf(t.stderr, "intentctl: warning: %s\n", warning)
+	}
+	return nil
+}
+
+func resume(ctx context.Context, t *tool, log store.WorkerStore, target string, signature explain.Ruling) error {
+	before, now, err := engine.ViewPauses(ctx, log)
+	if err == nil {
+		err = engine.New(log, engine.Options{}).Resume(ctx, target, explain.Trim(signature.By), explain.Trim(signature.Why))
+	}
+	if err != nil {
+		return err
+	}
+
+	if before.At(now).Named(target) != nil {
+		t.printf("%s is resumed.\n", target)
+	} else {
+		t.printf("There is no pause of %s, so nothing was changed.\n", target)
+	}
+
+	o, err := explain.ReadOverview(ctx, log)
+	if err == nil {
+		printPauses(t, o.Pauses(""))
+	}
+	return err
+}
+
+// printPauses describes each pause, and says how to end it.
+func printPauses(t *tool, pauses []explain.Pause) {
+	for _, p := range pauses {
+		target := p.Target
+		if strings.Contains(target, "*") {
+			target = "'" + target + "'"
+		}
+		t.printf("%s To end it: intentctl resume %s\n", p.Text(), target)
+	}
+}

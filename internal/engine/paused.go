@@ -1,0 +1,149 @@
+package engine
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/intentlog/intentlog/internal/backoff"
+	"github.com/intentlog/intentlog/internal/decide"
+	"github.com/intentlog/intentlog/internal/history"
+	"github.com/intentlog/intentlog/internal/ids"
+	"github.com/intentlog/intentlog/receipt"
+)
+
+// This file keeps the requests to a paused target from being sent. A pause says nothing about an
+// action, so it is never recorded as a hold.
+
+// MaxParked is how long the scheduler leaves a paused job alone, unless the pause ends first.
+const MaxParked = 30 * time.Minute
+
+// errPaused means that the resolver has left its action because of [resolver.pause]. It never
+// leaves the engine.
+var errPaused = errors.New("the target is paused")
+
+// waitsForResume reports whether a pause puts a step off.
+func waitsForResume(next decide.Step) bool {
+	isNewUnknownTarget := next.Verb == decide.Hold && next.Reason == receipt.ReasonUnknownTarget && !next.Recorded
+	return next.Verb == decide.Send || next.Resolve == history.Retry || next.Paused || isNewUnknownTarget
+}
+
+// heedPause returns nil if the action's target isn't paused. Otherwise it records what only this
+// call knows, and returns errPaused or why the pauses can't be read.
+func (s *resolver) heedPause(ctx context.Context) error {
+	if err := s.checkPause(ctx); err != nil {
+		return cmp.Or(s.leavePaused(ctx), err)
+	}
+	return nil
+}
+
+// heedPauseUnlessInterrupted is heedPause for a caller that ends an interrupted call by itself.
+func (s *resolver) heedPauseUnlessInterrupted(ctx context.Context) error {
+	err := s.checkPause(ctx)
+	if err == nil || (s.pause == nil && s.engine.interruption(ctx) != nil) {
+		return nil
+	}
+	return cmp.Or(s.leavePaused(ctx), err)
+}
+
+// checkPause sets s.pause, and returns nil only if the action's target isn't paused.
+func (s *resolver) checkPause(ctx context.Context) (err error) {
+	s.pause, err = s.engine.pauseOf(ctx, s.req.Target)
+	if s.pause != nil {
+		return errPaused
+	}
+	return err
+}
+
+// leavePaused records the call's last response, or gives its grant back.
+func (s *resolver) leavePaused(ctx context.Context) error {
+	a := s.journal.state.Action(s.action)
+	if s.response != nil {
+		return s.leaveForLater(ctx, a)
+	}
+	return s.giveGrantBack(context.WithoutCancel(ctx), a)
+}
+
+// giveGrantBack says that nothing was sent under the call's claim. Package recovery also records
+// the terms that the action still needs, because a later Recover may not be given the contract.
+func (s *resolver) giveGrantBack(ctx context.Context, a *history.Action) error {
+	claim := history.Claim{Program: s.journal.program}
+	switch {
+	case a.NeedsTerms && s.isRecording:
+		claim.Terms = &s.req.Terms
+	case !s.journal.hasUnusedGrant(a):
+		return nil
+	}
+	return s.journal.appendUnclaimed(ctx, claim)
+}
+
+// appendRequest records a new action. If its target is paused, the call gets no grant for it.
+func (j *journal) appendRequest(ctx, uncanceled context.Context, target string, request event) error {
+	switch pause, err := j.engine.pauseOf(ctx, target); {
+	case err != nil:
+		return err
+	case pause != nil:
+		return j.appendUnclaimed(uncanceled, history.Claim{Program: j.program}, request)
+	}
+	return j.append(uncanceled, j.workerClaim(), request)
+}
+
+// parkedFor returns when a paused action needs its next check: to expire, to be looked up, or to be
+// held because its key has expired.
+func (s *resolver) parkedFor(a *history.Action) time.Duration {
+	f := s.facts(a)
+	wait := backoff.Jitter(MaxParked)
+	if f.MayHaveArrived() && (f.HasLookup || f.NoTarget != nil) {
+		wait = min(wait, max(f.Now.Sub(time.UnixMilli(s.journal.state.LastMS))/2, 5*time.Second))
+	}
+	if left := f.KeyLeft(); f.MayHaveArrived() && left > 0 {
+		wait = min(wait, left)
+	}
+	if !f.Expires.IsZero() {
+		wait = min(wait, max(f.Expires.Sub(f.Now), 0))
+	}
+	return wait
+}
+
+// explainPause makes the outcome of an open action say that it waits for a pause to end.
+func (out *Outcome) explainPause(p *history.Pause) {
+	out.Pause = p
+	out.Decision = decide.Hold
+	out.Reason = receipt.ReasonPaused
+	out.Message = decide.Clip(p.String())
+	out.Since = p.Since
+	out.AutoResolves = true
+	out.Response = receipt.Response{} // An SDK would take it for the reason, and retry.
+}
+
+// HoldPaused replaces the decided plans that wait for a pause with one hold for each pause. That
+// records nothing. now is the store's time.
+func HoldPaused(plans []*Plan, lasting history.Pauses, now time.Time) []*Plan {
+	waiting := make([]int, len(lasting))
+	plans = slices.DeleteFunc(plans, func(p *Plan) (isPaused bool) {
+		for i := range lasting {
+			if p.waitsForResume && lasting[i].Covers(p.Request.Intent.Target) {
+				waiting[i]++
+				isPaused = true
+			}
+		}
+		return isPaused
+	})
+
+	for i := range lasting {
+		hold := &Plan{}
+		hold.explainPause(&lasting[i])
+		hold.Message = decide.Clip(fmt.Sprintf("%d waiting; %s", waiting[i], hold.Message))
+
+		// A loop that warns of old holds then reminds of a pause that would never end by itself.
+		hold.Request = receipt.Request{Job: ids.Pauses, Recorded: now}
+		if lasting[i].End.IsZero() {
+			hold.Request.Recorded = lasting[i].Since
+		}
+		plans = append(plans, hold)
+	}
+	return plans
+}

@@ -1,0 +1,172 @@
+package explain
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/intentlog/intentlog/internal/decide"
+	"github.com/intentlog/intentlog/internal/duration"
+	"github.com/intentlog/intentlog/internal/engine"
+	"github.com/intentlog/intentlog/internal/history"
+	"github.com/intentlog/intentlog/internal/ids"
+	"github.com/intentlog/intentlog/store"
+)
+
+// PauseEffect says what a pause does, and what it doesn't.
+const PauseEffect = "No request to the target is started until the pause ends. Requests are still recorded, and lookups go on. " +
+	"Time doesn't stop: requests expire, and one that is in doubt can outlive its idempotency key, and then needs a decision."
+
+// Pause is a pause that lasts, as operators see it.
+type Pause struct {
+	history.Pause
+	Waiting int // jobs whose next request waits for it
+
+	now time.Time // by the log's clock
+}
+
+// Text says what is paused, by whom and why, and how many jobs wait.
+func (p Pause) Text() string {
+	text := fmt.Sprintf("%s since %s", withSignature(Plain(p.Target)+" is paused", p.By, ""), Clock(p.Since, p.now))
+	if !p.End.IsZero() {
+		text += ", until " + Clock(p.End, p.now)
+	}
+	return sentence(withSignature(text, "", p.Why)) + " " + Count(p.Waiting, "job waits", "jobs wait") + " for it."
+}
+
+// IsForgotten reports whether the pause would never end by itself, and has lasted for over an hour.
+func (p Pause) IsForgotten() bool { return p.End.IsZero() && p.now.Sub(p.Since) > forgottenAfter }
+
+func withSignature(text, by, why string) string {
+	if by != "" {
+		text += " by " + Plain(by)
+	}
+	if why != "" {
+		text += ": " + Plain(why)
+	}
+	return text
+}
+
+func sentence(text string) string { return strings.TrimSuffix(text, ".") + "." }
+
+// readPauses adds the pauses that last to the overview. If their job is damaged, the rest of the
+// overview is still worth showing.
+func (o *Overview) readPauses(ctx context.Context, log store.WorkerStore) error {
+	switch t := read(ctx, log, ids.Pauses); {
+	case errors.Is(t.Err, ErrNoJob):
+	case t.unread:
+		return t.Err
+	case t.Err != nil:
+		o.pausesErr = engine.PauseError(t.Err)
+	default:
+		o.pauses = t.Job.Pauses.At(t.Now)
+		o.now = t.Now
+	}
+	return nil
+}
+
+// Pauses returns the pauses that cover some of the targets that a [Query] would select.
+func (o *Overview) Pauses(target string) (all []Pause) {
+	selected := history.Pause{PauseChange: history.PauseChange{Target: target}}
+	for _, p := range o.pauses {
+		if !p.Covers(target) && !selected.Covers(p.Target) {
+			continue
+		}
+
+		shown := Pause{Pause: p, now: o.now}
+		for _, g := range o.counts {
+			if decide.WaitsForWorker(g) && p.Covers(g.Target) {
+				shown.Waiting += g.Jobs
+			}
+		}
+		all = append(all, shown)
+	}
+	return all
+}
+
+// pauseWarnings returns a warning for each pause that may have been forgotten, and one if the
+// pauses can't be read.
+func (o *Overview) pauseWarnings(target string) (warnings []string) {
+	if o.pausesErr != nil {
+		warnings = append(warnings, "Nothing is sent, because the pauses cannot be read: "+sentence(Line(o.pausesErr.Error(), 700)))
+	}
+	for _, p := range o.Pauses(target) {
+		if p.IsForgotten() {
+			warnings = append(warnings, Plain(p.Target)+" has been paused for "+Age(p.now.Sub(p.Since))+
+				". Resume it or, if it must stay paused, pause it again with an end.")
+		}
+	}
+	return warnings
+}
+
+// PauseNote says that a job's next request waits for a pause. It returns "" if that isn't so, or
+// isn't known.
+func PauseNote(ctx context.Context, log store.WorkerStore, t *Timeline) string {
+	x := t.Job.Index()
+	if t.Err != nil || !decide.WaitsForWorker(store.Group{State: x.State, Reason: x.Reason, Manual: x.Wait == store.Never}) {
+		return ""
+	}
+
+	all, now, _ := engine.ViewPauses(ctx, log)
+	p := all.At(now).Of(x.Target)
+	if p == nil {
+		return ""
+	}
+	return sentence(withSignature("Nothing is sent for this job while "+Plain(p.Target)+" is paused", p.By, p.Why))
+}
+
+// MissesEveryTarget returns a warning if no request in the log is for a target that a pause covers.
+// It may read the whole log.
+func (o *Overview) MissesEveryTarget(ctx context.Context, log store.WorkerStore, pattern string) (warning string, _ error) {
+	if pattern == "*" {
+		return "", nil
+	}
+
+	_, err := o.FindTarget(ctx, log, pattern)
+	if !errors.Is(err, ErrUnknownTarget) {
+		return "", err
+	}
+	return "THIS PAUSE STOPS NOTHING SO FAR: " + Plain(err.Error()) + ". If the name is wrong, pause the right one, and resume this one.", nil
+}
+
+// ParseEnd parses the end of a pause, which is a duration from now or a time. A date includes that
+// day. An empty text gives the zero time.
+func ParseEnd(text string, now time.Time) (time.Time, error) {
+	text = Trim(text)
+	end, isTime := parseTime(text, 24*time.Hour)
+	d, err := duration.Parse(text)
+	switch {
+	case text == "":
+		return time.Time{}, nil
+	case !isTime && err != nil:
+		return time.Time{}, fmt.Errorf("invalid end %.40q: use a duration, such as 30m or 4h, or a time in UTC, such as 2026-12-28 14:05", text)
+	case !isTime:
+		end = now.Add(d)
+	}
+
+	if !end.After(now) {
+		return time.Time{}, fmt.Errorf("the end %.40q has passed, because it is %s by the log's clock", text, Clock(now, now))
+	}
+	return end, nil
+}
+
+// IsPauses reports whether the timeline is that of the log's pauses, and not of a program's job.
+func (t *Timeline) IsPauses() bool {
+	return t.ID == ids.Pauses && t.Err == nil && len(t.Job.Actions) == 0
+}
+
+// pauseChanged describes the claim for a pause or a resume.
+func (n *narrator) pauseChanged(c history.PauseChange) {
+	verb := "Paused "
+	if c.Resume {
+		verb = "Resumed "
+	}
+
+	text := verb + Plain(c.Target)
+	if c.UntilMS != 0 {
+		text += " until " + Clock(time.UnixMilli(c.UntilMS), n.now)
+	}
+	n.add(Step{Text: sentence(withSignature(text, c.By, c.Why))})
+}

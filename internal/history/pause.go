@@ -1,0 +1,141 @@
+package history
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/intentlog/intentlog/internal/ids"
+	"github.com/intentlog/intentlog/receipt"
+	"github.com/intentlog/intentlog/store"
+)
+
+// The job [ids.Pauses] has a claim for each pause and each resume. Unlike a new type of event, that
+// leaves the job readable for earlier releases, and for the filter that Fluss applies to its log.
+
+// PauseChange is what such a claim says.
+type PauseChange struct {
+	Target string `json:"target"` // a pattern, as for [ids.MatchesTarget]
+	Resume bool   `json:"resume,omitempty"`
+	By     string `json:"by,omitempty"`
+	Why    string `json:"why,omitempty"` // at most 256 bytes
+	// UntilMS is when the pause ends by itself, by the store's clock, or 0 if it never does.
+	UntilMS int64 `json:"until_ms,omitempty"`
+}
+
+// Pause is a period in which no request is started to the targets that match a pattern.
+type Pause struct {
+	PauseChange           // the latest one that paused
+	ID          string    // of the event that began the period
+	Since       time.Time // by the store's clock
+	End         time.Time // zero if it lasts until it is resumed
+}
+
+// Covers reports whether the pause applies to a target, or to all targets that match a pattern.
+// It ignores case, because a typo must not leave the requests running.
+func (p *Pause) Covers(target string) bool {
+	return ids.MatchesTarget(strings.ToLower(p.Target), strings.ToLower(target))
+}
+
+// IsOver reports whether the pause has ended at the given time, by the store's clock.
+func (p *Pause) IsOver(now time.Time) bool {
+	return p.Resume || (!p.End.IsZero() && !now.Before(p.End))
+}
+
+// String says who has paused what, and why.
+func (p *Pause) String() string {
+	text := fmt.Sprintf("%q is paused", p.Target)
+	if p.By != "" {
+		text += " by " + p.By
+	}
+	if !p.End.IsZero() {
+		text += " until " + p.End.UTC().Format(time.RFC3339)
+	}
+	return strings.TrimSuffix(text+": "+p.Why, ": ")
+}
+
+// Pauses is a list of pauses, in the order in which they began.
+type Pauses []Pause
+
+// ReadPauses returns the pauses in the history of [ids.Pauses], including those that have ended.
+func ReadPauses(h *store.History) (Pauses, error) {
+	if err := h.CheckComplete(); err != nil {
+		return nil, err
+	}
+	j, err := Read(h)
+	return j.Pauses, err
+}
+
+// At returns the pauses that haven't ended at the given time, by the store's clock.
+func (all Pauses) At(now time.Time) (lasting Pauses) {
+	for _, p := range all {
+		if !p.IsOver(now) {
+			lasting = append(lasting, p)
+		}
+	}
+	return lasting
+}
+
+// Of returns the first pause that covers a target, or nil.
+func (all Pauses) Of(target string) *Pause {
+	for i := range all {
+		if all[i].Covers(target) {
+			return &all[i]
+		}
+	}
+	return nil
+}
+
+// Named returns the last pause with the given pattern, or nil.
+func (all Pauses) Named(pattern string) *Pause {
+	for i, p := range slices.Backward(all) {
+		if strings.EqualFold(p.Target, pattern) {
+			return &all[i]
+		}
+	}
+	return nil
+}
+
+// changePause applies the claim for a pause or a resume.
+func (j *Job) changePause(r *store.Record, c PauseChange) error {
+	if err := ids.CheckPattern(c.Target); err != nil {
+		return fmt.Errorf("%w: %w", ErrMalformed, err)
+	}
+
+	at := since(r.CommitMS)
+	p := j.Pauses.Named(c.Target)
+	if c.Resume {
+		if p != nil && !p.IsOver(at) {
+			p.Resume = true
+			p.End = at
+		}
+		return nil
+	}
+
+	if p == nil || p.IsOver(at) {
+		j.Pauses = append(j.Pauses, Pause{ID: r.EventID, Since: at})
+		p = &j.Pauses[len(j.Pauses)-1]
+	}
+	p.PauseChange = c
+	p.End = time.Time{}
+	if c.UntilMS != 0 {
+		p.End = time.UnixMilli(c.UntilMS)
+	}
+	return nil
+}
+
+// pauseIndex returns the index entry of [ids.Pauses]. The job is open while a pause lasts, so that
+// nothing deletes it. It is never due, and raises no alert in a release that doesn't know it.
+func (j *Job) pauseIndex(nowMS int64) store.Index {
+	if len(j.Pauses.At(time.UnixMilli(nowMS))) == 0 {
+		return store.Index{State: store.Ended, Wait: store.Never}
+	}
+	return store.Index{State: store.Pending, Reason: string(receipt.ReasonPaused), Since: since(j.LastMS), Wait: store.Never}
+}
+
+// IsPauseEntry reports whether an entry or a group of the index stands for [ids.Pauses], which is
+// not a job of the user's.
+func IsPauseEntry(state store.State, reason string) bool {
+	return state == store.Pending && reason == string(receipt.ReasonPaused)
+}

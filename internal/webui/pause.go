@@ -1,0 +1,73 @@
+package webui
+
+import (
+	"context"
+	"net/http"
+	"net/url"
+
+	"github.com/intentlog/intentlog/internal/engine"
+	"github.com/intentlog/intentlog/internal/explain"
+	"github.com/intentlog/intentlog/internal/ids"
+)
+
+// pauseForm is the input of the forms that pause and resume a target.
+type pauseForm struct {
+	form
+	Target, Until string
+}
+
+// pause pauses a target, and answers once the pause holds.
+func (srv *server) pause(w http.ResponseWriter, r *http.Request, common form) error {
+	ctx := context.WithoutCancel(r.Context()) // The operator may close the page, and rely on the pause.
+	f := pauseForm{form: common, Target: explain.Trim(r.FormValue("target")), Until: r.FormValue("end")}
+	_, now, err := engine.ViewPauses(ctx, srv.log)
+	if err != nil {
+		return err
+	}
+
+	if err := ids.CheckPattern(f.Target); err != nil {
+		f.invalid("pause", "The target is invalid: "+err.Error()+".")
+	}
+	signature, mistake := explain.Ruling{Verdict: explain.Cancel, By: f.by, Why: f.Why}.Clean() // Its reason has the same limits.
+	if mistake != nil {
+		f.invalid("pause", mistake.Text)
+	}
+	end, err := explain.ParseEnd(f.Until, now)
+	if err != nil {
+		f.invalid("pause", "Check the end: "+err.Error()+".")
+	}
+	if f.Error != "" {
+		return srv.showOverview(w, r, f)
+	}
+
+	if err := engine.New(srv.log, engine.Options{}).Pause(ctx, f.Target, signature.By, signature.Why, end); err != nil {
+		return &problem{http.StatusServiceUnavailable, "The pause may not hold", "Go back and submit it again, which is safe. The error was: " + explain.Line(err.Error(), 500)}
+	}
+	redirect(w, "./?"+url.Values{"paused": {f.Target}}.Encode())
+	return nil
+}
+
+// resume ends a pause, but only the one that the operator saw.
+func (srv *server) resume(w http.ResponseWriter, r *http.Request, common form) error {
+	ctx := r.Context()
+	f := pauseForm{form: common}
+	all, now, err := engine.ViewPauses(ctx, srv.log)
+	if err != nil {
+		return err
+	}
+
+	target := r.FormValue("target")
+	if p := all.At(now).Named(target); p != nil && p.String() != f.seen {
+		f.refuse(http.StatusConflict, "resume", "The pause has changed since you loaded the page. Read it again.")
+		return srv.showOverview(w, r, f)
+	}
+
+	if err := engine.New(srv.log, engine.Options{}).Resume(ctx, target, explain.Trim(f.by), ""); err != nil {
+		f.status = http.StatusConflict
+		f.Field = "resume"
+		f.Error = "Requests may still be waiting: " + explain.Line(err.Error(), 700)
+		return srv.showOverview(w, r, f)
+	}
+	redirect(w, "./")
+	return nil
+}
