@@ -21,8 +21,8 @@ func TestErrorAboutOneResource(t *testing.T) {
 		"openai": {"does not have access", "must be verified"},
 		"sqs":    {"you do not have access", "on resource", "KmsDisabled"},
 		"stripe": {"test mode key"},
-		"resend": {"domain is not verified"},
-		"ses":    {"MailFromDomainNotVerified"},
+		"resend": {"domain is not verified", "not authorized to send"},
+		"ses":    {"MailFromDomainNotVerified", "on resource"},
 	} {
 		for _, phrase := range phrases {
 			bothapis.Run(t, contract+"/"+phrase, func(t *testing.T, api bothapis.API) {

@@ -153,6 +153,8 @@ var sesErrors = errorCodes{
 	final:     []string{"AlreadyExists", "BadRequest", "MessageRejected", "NotFound", "Validation"},
 	throttled: []string{"LimitExceeded", "SendingPaused"},
 	auth:      []string{"AccountSuspended"},
+
+	accessMessages: []string{" on resource"},
 }
 
 var sesPausedMessages = []string{"Sending paused", "Sending suspended", "sending is disabled"}

@@ -45,7 +45,7 @@ var resendErrors = errorCodes{
 	auth:         []string{"invalid_api_key"},
 	authMessages: []string{"API key is invalid", "with your API key"},
 
-	accessMessages: []string{"domain is not verified"},
+	accessMessages: []string{"domain is not verified", "not authorized to send emails from"},
 }
 
 // resendBody contains the fields that Resend's responses have in common.
