@@ -46,7 +46,9 @@ func toUTF8(text []byte) []byte {
 		return text
 	}
 	text, _, _ = transform.Bytes(unicode.BOMOverride(transform.Nop), text) // It replaces what it can't decode.
-	return bytes.TrimLeft(text, "\ufeff")                                  // A PHP script sends one for each file that has one.
+
+	// A PHP script sends a mark for each file that has one, and may add a stray byte at the end.
+	return bytes.TrimSuffix(bytes.TrimLeft(text, "\ufeff"), []byte("\ufffd"))
 }
 
 // isJSON reports whether a Content-Type is JSON, including vendor types such as

@@ -43,7 +43,7 @@ func Failure(body []byte, reference string, req Request) (_ Sign, found bool) {
 }
 
 func jsonFailure(body []byte, reference string, req Request) (_ Sign, found bool) {
-	outer := answerIn(body, "", reference, req)
+	outer := answerIn(body, "", reference, sentFor(req, body))
 	sign, found := outer.failure()
 	if found || outer.hasID {
 		return sign, found
@@ -63,11 +63,11 @@ func jsonFailure(body []byte, reference string, req Request) (_ Sign, found bool
 
 // An answer is a response's body, or a part of one that may have an ID of its own.
 type answer struct {
-	body   []byte // the whole body
 	levels []level
-	req    Request
+	req    *sent
 
 	idField    string // the name of the ID's field in the last level
+	id         string // its value
 	hasID      bool
 	isIDNeeded bool // The contract says where the ID is.
 	hasData    bool // There is no such contract, and the answer may be a partial GraphQL result.
@@ -84,8 +84,8 @@ type level struct {
 
 // answerIn finds the values on the way to the ID. Without a reference, that is the field "id". The
 // "id" of JSON-RPC only repeats that of the request. path is where doc is in the body.
-func answerIn(doc []byte, path, reference string, req Request) answer {
-	a := answer{body: doc, req: req, isIDNeeded: reference != "", hasStates: true}
+func answerIn(doc []byte, path, reference string, req *sent) answer {
+	a := answer{req: req, isIDNeeded: reference != "", hasStates: true}
 	for next := range strings.SplitSeq(reference, ".") {
 		l := level{text: doc, path: path, next: next}
 		if json.Unmarshal(doc, &l.fields) != nil && next != "" {
@@ -112,17 +112,15 @@ func answerIn(doc []byte, path, reference string, req Request) answer {
 		return a
 	}
 
-	id := textOf(last.fields[a.idField])
-	a.hasID = !ids.IsZeroReference(id) && id != "true" && id != "false"
+	a.id = textOf(last.fields[a.idField])
+	a.hasID = !ids.IsZeroReference(a.id) && a.id != "true" && a.id != "false"
 	a.hasData = reference == "" && hasMember(last.fields["data"])
 	return a
 }
 
 // within returns the answer that is the value of one of a's fields.
 func (a answer) within(name string, value []byte) answer {
-	inner := answerIn(value, a.levels[0].path+name+".", "", a.req)
-	inner.body = a.body
-	return inner
+	return answerIn(value, a.levels[0].path+name+".", "", a.req)
 }
 
 // graphQLFailure looks at the result of each operation. A state doesn't count there, because the
@@ -147,8 +145,8 @@ func (a answer) graphQLFailure() (_ Sign, found bool) {
 }
 
 // isRPC reports whether an object is a JSON-RPC response. Version 1 doesn't name itself.
-func (l level) isRPC(req Request) bool {
-	return l.fields["jsonrpc"] != nil || (l.fields["error"] != nil && Value(req.Body, "method") != nil && Value(req.Body, "params") != nil)
+func (l level) isRPC(req *sent) bool {
+	return l.fields["jsonrpc"] != nil || (l.fields["error"] != nil && req.isRPC())
 }
 
 // isGraphQL reports whether an object has only the fields of a GraphQL response.
@@ -193,7 +191,7 @@ func (a answer) failure() (first Sign, found bool) {
 		}
 
 		if found {
-			first.Message = cmp.Or(Message(l.text), Message(a.body))
+			first.Message = cmp.Or(Message(l.text), Message(a.req.body))
 			return first, true
 		}
 	}
@@ -233,7 +231,7 @@ func (a answer) isError(l level, plain string, value []byte) bool {
 		// That is "OK" at most services, but an ordinary error code at some.
 		return anyMessage(l.text, func(message string) bool { return !meansNoError(message) })
 	}
-	return !isHarmless(value)
+	return !isHarmless(value, strings.HasSuffix(plain, "errors"))
 }
 
 // textOf returns the text of a JSON string, number or Boolean, and "" for any other value.

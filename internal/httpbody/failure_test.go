@@ -2,6 +2,7 @@ package httpbody_test
 
 import (
 	"encoding/json"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -25,4 +26,13 @@ func FuzzFailure(f *testing.F) {
 			require.Equal(t, sign.Text, again.Text)
 		}
 	})
+}
+
+// BenchmarkFailureInEcho judges a response that repeats a large request, which looks like a failure.
+func BenchmarkFailureInEcho(b *testing.B) {
+	body := []byte(`{"status":"failed","rows":[` + strings.Repeat(`{"message":"one more row"},`, 4000) + `{}]}`)
+	for b.Loop() {
+		_, found := httpbody.Failure(body, "", httpbody.Request{Body: body})
+		require.False(b, found)
+	}
 }
