@@ -397,6 +397,56 @@ func TestComputeWithDerivedField(t *testing.T) {
 	})
 }
 
+// wrapped decodes itself. It has renamed the field Discount.
+type wrapped struct {
+	Total, Rebate int
+	Tax           int `json:",omitempty"`
+}
+
+func (p *wrapped) UnmarshalJSON(text []byte) error {
+	type plain wrapped
+	return json.Unmarshal(text, (*plain)(p))
+}
+
+// migrated is like wrapped, but also reads the old name.
+type migrated struct{ Total, Rebate int }
+
+func (p *migrated) UnmarshalJSON(text []byte) error {
+	var all map[string]int
+	err := json.Unmarshal(text, &all)
+	*p = migrated{all["Total"], all["Rebate"] + all["Discount"]}
+	return err
+}
+
+func TestComputeWithOwnDecoder(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, _, w := jobWorld(t)
+		require.ErrorIs(t, discounted(t, w, []struct{ Total, Discount, Tax int }{{10000, 1500, 0}}, nil), errInterrupted)
+		require.ErrorContains(t, discounted(t, w, []wrapped{}, func([]wrapped) int { return 1 }), `"Discount"`)
+		require.NoError(t, discounted(t, w, []migrated{}, func(p []migrated) int {
+			require.Equal(t, []migrated{{10000, 1500}}, p)
+			return 1
+		}))
+	})
+}
+
+func TestComputeWithDerivedAndAddedField(t *testing.T) {
+	type before struct {
+		Price withNet
+		Note  any
+	}
+	type after struct {
+		before
+		Added int
+	}
+
+	synctest.Test(t, func(t *testing.T) {
+		_, _, w := jobWorld(t)
+		require.ErrorIs(t, discounted(t, w, before{withNet{10000, 1500}, struct{ B, A int }{}}, nil), errInterrupted)
+		require.NoError(t, discounted(t, w, after{}, func(p after) int { return p.Price.Total }))
+	})
+}
+
 func TestGiveUpByFunction(t *testing.T) {
 	tooManySteps := worker.GiveUp(errors.New("too many steps"))
 

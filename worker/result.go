@@ -39,27 +39,6 @@ func decodeResult[T any](what string, text []byte) (T, error) {
 	return result, nil
 }
 
-// decodeComputed is like decodeResult, but refuses to drop a field. After a release has renamed one,
-// its value would otherwise read as zero, and the rest of the job would act on that.
-func decodeComputed[T any](what string, text []byte) (T, error) {
-	var strict, zero T
-	dec := json.NewDecoder(bytes.NewReader(text))
-	dec.DisallowUnknownFields()
-	unknownField := dec.Decode(&strict)
-	if unknownField == nil {
-		return strict, nil
-	}
-
-	result, err := decodeResult[T](what, text)
-	if err != nil {
-		return zero, err
-	}
-	if again, _ := json.Marshal(result); bytes.Equal(again, text) {
-		return result, nil // The type's MarshalJSON derives that field from the others.
-	}
-	return zero, fmt.Errorf("the %s has a field that %T lacks; keep that field in the type until the jobs that have recorded it have ended: %w", what, result, unknownField)
-}
-
 // checkDecodes returns an error if the encoding of result can't be decoded, or if that would round
 // a number. encoding/json decodes a number in an interface value as a float64, which changes most
 // 64-bit IDs.
