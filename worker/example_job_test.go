@@ -7,6 +7,7 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"strings"
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
@@ -69,7 +70,9 @@ func ExampleWorker_Job() {
 		panic(err)
 	}
 	for _, job := range jobs {
-		fmt.Println(job, w.Job(ctx, job, followUp))
+		if strings.HasPrefix(job, "case-") { // The log may have jobs of other kinds, or of other programs.
+			fmt.Println(job, w.Job(ctx, job, followUp))
+		}
 	}
 	// Output:
 	// classify

@@ -149,7 +149,11 @@ func handleOutcome(ctx context.Context, tx pgx.Tx, out store.Outcome) error {
 	}
 
 	o := order{ID: out.Job}
-	if err := tx.QueryRow(ctx, "UPDATE orders SET state = 'paid' WHERE id = $1 RETURNING total, email", o.ID).Scan(&o.Total, &o.Email); err != nil {
+	err := tx.QueryRow(ctx, "UPDATE orders SET state = 'paid' WHERE id = $1 RETURNING total, email", o.ID).Scan(&o.Total, &o.Email)
+	if errors.Is(err, pgx.ErrNoRows) {
+		return nil // An order is saved together with its charge, so this is another program's.
+	}
+	if err != nil {
 		return err
 	}
 
