@@ -185,6 +185,7 @@ linters:
             - github.com/intentlog/intentlog/internal/duration
             - github.com/intentlog/intentlog/internal/httpcall
             - github.com/intentlog/intentlog/internal/engine
+            - github.com/intentlog/intentlog/internal/ids
             - github.com/intentlog/intentlog/internal/ready
             - github.com/intentlog/intentlog/internal/safelog
             - golang.org/x/sync

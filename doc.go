@@ -36,7 +36,7 @@
 // A job is a unit of your work, such as order-1729. An action is one side effect within a job, such
 // as charge, and its intent is the request that performs it. A target is a service that you call,
 // and its contract declares what that service guarantees. A receipt is the service's confirmation
-// of an effect. A hold is an action that is paused, because it isn't safe or possible to continue.
+// of an effect. A hold is an action that is set aside, because it isn't safe or possible to continue.
 // An action is open until it has a final outcome, so held and pending actions are open too.
 //
 // By default, the service receives the action's ID, order-1729/charge, as the idempotency key. A

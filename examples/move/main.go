@@ -36,6 +36,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/pgstore"
 	"github.com/intentlog/intentlog/store/sqlitestore"
@@ -121,6 +122,9 @@ func checkSource(ctx context.Context, log *sqlitestore.Store) error {
 	open, err := log.List(ctx, store.Filter{Limit: 1})
 	if err != nil {
 		return err
+	}
+	if len(open) > 0 && open[0].Reason == string(receipt.ReasonPaused) {
+		return errors.New("a target is paused: end that with intentctl resume, and pause it again in the new log")
 	}
 	if len(open) > 0 {
 		return fmt.Errorf("job %s is still %s: let a worker finish it, or resolve it with intentctl", open[0].Job, open[0].State)
