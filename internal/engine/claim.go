@@ -246,21 +246,14 @@ func (c *Claim) serviceFor(client *http.Client, req *http.Request) (*Service, ht
 // claim. A claim that is used at once costs no round trip.
 func (c *Claim) checkValid(ctx context.Context) error {
 	s := c.s
-	for {
-		if elapsed(c.issued) > moment {
-			err := s.journal.update(ctx, func() error { return s.journal.verify(ctx) })
-			if err != nil {
-				return err
-			}
+	verify := func() error {
+		if elapsed(c.issued) <= moment {
+			return nil
 		}
-
-		verified := time.Now()
-		if err := s.checkPause(ctx); err != nil {
-			return err
-		}
-		if elapsed(verified) <= readingLifetime { // Otherwise the claim must be checked again.
-			break
-		}
+		return s.journal.update(ctx, func() error { return s.journal.verify(ctx) })
+	}
+	if err := withPauseCheck(verify, func() error { return s.checkPause(ctx) }); err != nil {
+		return err
 	}
 
 	a := s.journal.state.Action(s.action)

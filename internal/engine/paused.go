@@ -58,6 +58,21 @@ func (s *resolver) checkPause(ctx context.Context) (err error) {
 	return err
 }
 
+// withPauseCheck confirms a claim, and then checks for a pause. Both must be fresh when the request
+// starts, so it starts over if the check has had to wait. It tolerates a longer wait each time,
+// because nothing could be sent through a log that is always slow.
+func withPauseCheck(confirm, check func() error) error {
+	for tolerated := moment; ; tolerated = min(2*tolerated, readingLifetime) {
+		if err := confirm(); err != nil {
+			return err
+		}
+		confirmed := time.Now()
+		if err := check(); err != nil || elapsed(confirmed) <= tolerated {
+			return err
+		}
+	}
+}
+
 // leavePaused records the call's last response, or gives its grant back.
 func (s *resolver) leavePaused(ctx context.Context) error {
 	a := s.journal.state.Action(s.action)

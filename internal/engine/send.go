@@ -68,12 +68,12 @@ func (s *resolver) send(ctx context.Context, a *history.Action) error {
 	if err := s.heedPauseUnlessInterrupted(ctx); err != nil {
 		return err
 	}
-	if err := s.secureClaim(context.WithoutCancel(ctx)); err != nil {
+	err = withPauseCheck(
+		func() error { return s.secureClaim(context.WithoutCancel(ctx)) },
+		func() error { return s.heedPauseUnlessInterrupted(ctx) },
+	)
+	if err != nil {
 		return err
-	}
-	secured := time.Now()
-	if err := s.heedPauseUnlessInterrupted(ctx); err != nil || elapsed(secured) > readingLifetime {
-		return err // After a long wait for the pauses, the claim must be checked again.
 	}
 
 	// Decide once more, because the idempotency key or the intent may have expired in the meantime,
@@ -263,7 +263,7 @@ const moment = 100 * time.Millisecond
 
 // secureClaim makes the store confirm that the call knows the job's whole history. If the call has
 // no unused grant, as before a retry, it does that with the append that grants one. However long
-// the call has waited before, only a read of the pauses follows this before it sends.
+// the call has waited before, only a quick check for a pause follows this before it sends.
 //
 // A nil error doesn't mean that the call may send. The request may no longer be due, or the job may
 // have changed while an acknowledgment was lost, so the caller must check mayBegin and decide
