@@ -58,8 +58,12 @@ type Extras struct {
 
 	// Erase replaces the digests and details of some events of an ended job, and appends last, all
 	// in one transaction. It returns [store.ErrConflict] unless the history ends at after, and
-	// [ErrUndelivered] if OnOutcome still needs the data. Only the SQL stores set it.
+	// [ErrUndelivered] if OnOutcome still needs the data. The Fluss store doesn't set it.
 	Erase func(ctx context.Context, after store.Head, replaced []store.Event, last store.Event) error
+
+	// JobsBetween returns the IDs, in byte order, of the jobs with from <= ID < to, including
+	// damaged ones. Like Load, it reflects every acknowledged append. It is set if Erase is.
+	JobsBetween func(ctx context.Context, from, to string) ([]string, error)
 
 	// Loss returns an error that matches [store.ErrLogRegressed] if the log is marked as having lost
 	// events, and nil if it isn't. It never writes to the log.

@@ -28,7 +28,8 @@ type Options struct {
 
 	// Fault, if set, injects errors. It is called at the start of each method except Close and
 	// Reopen, with the method's name, such as "Append", and with its job and events, if any. It may
-	// call the store.
+	// call the store. recovery.Erase also calls it, with "Erase" for each job that it changes, and
+	// with "JobsBetween" when it lists jobs.
 	//
 	// If the first result, before, is non-nil, the method fails without taking effect (but see
 	// [Late]). If the second result, after, is non-nil, the method takes effect and then fails, as
@@ -61,7 +62,7 @@ type adminOffer = storeadmin.Offer
 
 func newHandle(l *log) *Store {
 	s := &Store{log: l}
-	s.adminOffer = storeadmin.NewOffer(storeadmin.Extras{Workers: s.listWorkers})
+	s.adminOffer = storeadmin.NewOffer(storeadmin.Extras{Workers: s.listWorkers, Erase: s.erase, JobsBetween: s.jobsBetween})
 	return s
 }
 
@@ -70,7 +71,7 @@ type log struct {
 	opts Options
 
 	mu      sync.Mutex
-	jobs    map[string][]store.Record // records are immutable
+	jobs    map[string][]store.Record // readers get copies
 	open    map[string]store.Entry    // the index
 	deleted time.Time                 // see [store.History].Deleted
 	workers map[string]heartbeat      // by incarnation ID
@@ -175,6 +176,14 @@ func (l *log) head(job string) store.Head {
 	return store.Head{Events: int32(n), Last: l.jobs[job][n-1].EventID}
 }
 
+// checkHead returns [store.ErrConflict] unless the job's history ends at after.
+func (l *log) checkHead(job string, after store.Head) error {
+	if end := l.head(job); end != after {
+		return fmt.Errorf("job %q: %w: it ends with event %d %q, want %d %q", job, store.ErrConflict, end.Events, end.Last, after.Events, after.Last)
+	}
+	return nil
+}
+
 // Append implements [store.Store].
 func (s *Store) Append(ctx context.Context, job string, after store.Head, events []store.Event, index store.Index) (time.Time, error) {
 	if err := store.CheckAppend(job, after, events); err != nil {
@@ -182,8 +191,8 @@ func (s *Store) Append(ctx context.Context, job string, after store.Head, events
 	}
 	events = slices.Clone(events) // the call may take effect later: see [Late]
 	return do(ctx, s, "Append", job, events, func(l *log, now time.Time) (time.Time, error) {
-		if end := l.head(job); end != after {
-			return time.Time{}, fmt.Errorf("job %q: %w: it ends with event %d %q, want %d %q", job, store.ErrConflict, end.Events, end.Last, after.Events, after.Last)
+		if err := l.checkHead(job, after); err != nil {
+			return time.Time{}, err
 		}
 		if len(events) == 0 {
 			return now, nil

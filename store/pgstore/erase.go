@@ -22,6 +22,28 @@ added AS (INSERT INTO {schema}.job_events ({event})
   SELECT $1, $2 + 1, $8::text, $9::int, $10::text, '', '', $11::bigint, $12::bytea, $13::bigint, ms FROM passed)
 SELECT {server}, EXISTS (SELECT FROM ended), EXISTS (SELECT FROM passed)`
 
+// jobsBetweenSQL compares bytes whatever the database's locale, because the column's collation is
+// "C". An empty range gives one row with an empty ID, so that {server} is checked then too.
+const jobsBetweenSQL = `SELECT {server}, coalesce(e.job_id, '') FROM (SELECT {barrier} OFFSET 0) b
+LEFT JOIN LATERAL (SELECT DISTINCT job_id FROM {schema}.job_events WHERE job_id >= $1 AND job_id < $2 ORDER BY job_id) e ON true`
+
+// jobsBetween is the JobsBetween of [storeadmin.Extras].
+func (s *Store) jobsBetween(ctx context.Context, from, to string) ([]string, error) {
+	var jobs []string
+	err := s.run(ctx, s.readers, func(r row) error {
+		var job string
+		err := r.scan(&job)
+		if job != "" {
+			jobs = append(jobs, job)
+		}
+		return err
+	}, step{sql: noStatementTimeout}, step{jobsBetweenSQL, []any{from, to}})
+	if err != nil {
+		return nil, fmt.Errorf("list jobs from %q: %w", from, err)
+	}
+	return jobs, nil
+}
+
 // erase is the Erase of [storeadmin.Extras].
 func (s *Store) erase(ctx context.Context, after store.Head, replaced []store.Event, last store.Event) error {
 	var steps []int32

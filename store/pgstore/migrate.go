@@ -22,8 +22,8 @@ type MigrateOptions struct {
 	// Role, if set, is an existing role that is granted just the privileges needed to use the log
 	// through [Open] and [Enqueue].
 	Role string
-	// Delete also allows Role to use [Store.Delete], [Store.Expire], [Store.Purge] and
-	// intentctl erase. Without it, Role can only append events.
+	// Delete also allows Role to use [Store.Delete], [Store.Expire], [Store.Purge], recovery.Erase
+	// and intentctl erase. Without it, Role can only append events.
 	Delete bool
 }
 

@@ -115,7 +115,8 @@ func start(ctx context.Context, config *pgxpool.Config, opts *Options) (*Store, 
 	s := &Store{}
 	s.adminOffer = storeadmin.NewOffer(storeadmin.Extras{
 		ViewAll: s.viewAll, ScanResolved: s.scanResolved, Workers: s.listWorkers,
-		Reindex: s.reindex, Loss: s.readLoss, AcceptLoss: s.acceptLoss, Erase: s.erase,
+		Reindex: s.reindex, Loss: s.readLoss, AcceptLoss: s.acceptLoss,
+		Erase: s.erase, JobsBetween: s.jobsBetween,
 	})
 	s.expired.Store(&cursor{})
 

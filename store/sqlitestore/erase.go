@@ -11,7 +11,31 @@ import (
 const (
 	hasUndeliveredSQL = `SELECT EXISTS (SELECT 1 FROM intentlog_undelivered_outcomes WHERE job_id = ?)`
 	replaceDataSQL    = `UPDATE intentlog_job_events SET payload_digest = ?, detail = ?, checksum = ? + commit_ms WHERE job_id = ? AND step = ?`
+	jobsBetweenSQL    = `SELECT DISTINCT job_id FROM intentlog_job_events WHERE job_id >= ? AND job_id < ? ORDER BY job_id`
 )
+
+// jobsBetween is the JobsBetween of [storeadmin.Extras].
+func (s *Store) jobsBetween(ctx context.Context, from, to string) (jobs []string, err error) {
+	defer wrap(&err, "list jobs from %q", from)
+	if err := s.settle(ctx); err != nil {
+		return nil, err
+	}
+
+	err = s.read(ctx, func(r row) error {
+		jobs = append(jobs, "")
+		return r.scan(&jobs[len(jobs)-1])
+	}, jobsBetweenSQL, from, to)
+	if err != nil {
+		return nil, err
+	}
+
+	// A damaged entry of the index could make the search start too late. One that ends it too early
+	// is next to the last job, and is noticed when that job is read.
+	if err := s.read(ctx, checkNeighbors, neighborsSQL, from); err != nil {
+		return nil, err
+	}
+	return jobs, nil
+}
 
 // erase is the Erase of [storeadmin.Extras].
 func (s *Store) erase(ctx context.Context, after store.Head, replaced []store.Event, last store.Event) (err error) {

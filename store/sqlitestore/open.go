@@ -101,7 +101,8 @@ func newStore(opts *Options) *Store {
 		PostponeAll: s.postponeAll,
 
 		ViewAll: s.viewAll, ScanResolved: s.scanResolved, Workers: s.listWorkers, Reindex: s.reindex,
-		Loss: s.readLoss, IgnoreLoss: s.ignoreLoss, AcceptLoss: s.acceptLoss, Erase: s.erase,
+		Loss: s.readLoss, IgnoreLoss: s.ignoreLoss, AcceptLoss: s.acceptLoss,
+		Erase: s.erase, JobsBetween: s.jobsBetween,
 	})
 	return s
 }
