@@ -170,6 +170,21 @@ linters:
             - github.com/intentlog/intentlog/internal/storeadmin # to postpone many jobs in one commit
             - github.com/intentlog/intentlog/internal/engine
             - golang.org/x/sync
+        # What recovery.Erase and intentctl erase share.
+        erase:
+          list-mode: strict
+          files: ["${base-path}/internal/erase/*.go", "!$test"]
+          allow:
+            - $gostd
+            - github.com/intentlog/intentlog$
+            - github.com/intentlog/intentlog/intent$
+            - github.com/intentlog/intentlog/store$
+            - github.com/intentlog/intentlog/internal/ids
+            - github.com/intentlog/intentlog/internal/history
+            - github.com/intentlog/intentlog/internal/decide
+            - github.com/intentlog/intentlog/internal/engine
+            - github.com/intentlog/intentlog/internal/storeadmin
+            - golang.org/x/sync
         # Package recovery drives the engine itself, without package worker.
         recovery:
           list-mode: strict
@@ -185,7 +200,12 @@ linters:
             - github.com/intentlog/intentlog/internal/duration
             - github.com/intentlog/intentlog/internal/httpcall
             - github.com/intentlog/intentlog/internal/engine
+<<<<<<< HEAD
             - github.com/intentlog/intentlog/internal/ids
+=======
+            - github.com/intentlog/intentlog/internal/erase
+            - github.com/intentlog/intentlog/internal/storeadmin # whether a store can erase
+>>>>>>> 36eaaa0d (recovery: add Erase, for one job or all jobs below a name)
             - github.com/intentlog/intentlog/internal/ready
             - github.com/intentlog/intentlog/internal/safelog
             - golang.org/x/sync

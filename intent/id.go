@@ -17,7 +17,7 @@ var unreadable = regexp.MustCompile(`[^A-Za-z0-9._-]+`)
 // SHA-256. ID compares bytes, so texts that differ only in case or in Unicode normalization get
 // different IDs.
 //
-// The readable part survives "intentctl erase", which keeps job IDs. So don't name a job after an
+// The readable part survives recovery.Erase, which keeps job IDs. So don't name a job after an
 // email address or a phone number that you may have to erase.
 //
 // The result never changes between releases, and [other languages] can compute it too. But if your

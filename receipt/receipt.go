@@ -42,7 +42,7 @@ type Response struct {
 	Body []byte `json:"-"`
 
 	// BodyOmitted reports that the response had a body, but that it was too long to keep or
-	// couldn't be decompressed, or that "intentctl erase" has removed the body and the headers.
+	// couldn't be decompressed, or that recovery.Erase has removed the body and the headers.
 	BodyOmitted bool `json:"body_omitted,omitempty"`
 
 	// Indirect reports that this isn't the response to the action's own request, but what a lookup

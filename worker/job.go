@@ -95,8 +95,8 @@ func (w *Worker) Job(ctx context.Context, job string, fn func(context.Context, *
 // returns the value as decoded from the log. Like a request body, the value stays in the log until
 // the job is deleted or erased.
 //
-// If the job was finished by [Worker.Job] rather than by JobResult, or "intentctl erase" has
-// removed its data, there is no value, and the error matches [intentlog.ErrJobDone].
+// If the job was finished by [Worker.Job] rather than by JobResult, or recovery.Erase has removed
+// its data, there is no value, and the error matches [intentlog.ErrJobDone].
 func JobResult[T any](ctx context.Context, w *Worker, job string, fn func(context.Context, *Job) (T, error)) (T, error) {
 	var zero T
 	what := fmt.Sprintf("result of job %.320q", job)

@@ -249,7 +249,7 @@ func (w *Worker) Log() store.WorkerStore { return w.log.WorkerStore }
 // then matches store.ErrJobOpen too, and says when to try again.
 //
 // Don't reuse the ID of a deleted job, because the worker would perform its actions again. To
-// remove a customer's data from a job that may be delivered again, use "intentctl erase" instead.
+// remove a customer's data from a job that may be delivered again, use recovery.Erase instead.
 //
 // A Fluss log only hides the events from readers, and they can stay in the table forever. See the
 // [Fluss guide] for that, and the [manual] for other copies that may remain.

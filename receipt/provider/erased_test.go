@@ -3,6 +3,7 @@ package provider_test
 import (
 	"net/http"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -10,29 +11,8 @@ import (
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/test/bothapis"
 	"github.com/intentlog/intentlog/recovery"
-	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/memstore"
 )
-
-// erased returns a log with the job as "intentctl erase" leaves it.
-func erased(t *testing.T, log *memstore.Store) *memstore.Store {
-	h, err := log.Load(t.Context(), job)
-	require.NoError(t, err)
-	blanks, err := history.Erase(&h)
-	require.NoError(t, err)
-
-	events := make([]store.Event, len(h.Records)+1)
-	for i, r := range h.Records {
-		events[i] = r.Event
-	}
-	for _, e := range blanks {
-		events[e.Step-1] = e
-	}
-	log = memstore.New(nil)
-	_, err = log.Append(t.Context(), job, store.Head{}, events, store.Index{State: store.Ended, Wait: store.Never})
-	require.NoError(t, err)
-	return log
-}
 
 // These contracts need the request's path to judge a report.
 func TestReportAfterErase(t *testing.T) {
@@ -70,7 +50,10 @@ func TestReportAfterErase(t *testing.T) {
 			log := memstore.New(nil)
 			_, err := api.Open(t, log, target).Do(job, name, c.intent())
 			require.Equal(t, response == c.paid, err == nil, err)
-			log = erased(t, log)
+
+			time.Sleep(history.MinRetention)
+			_, err = recovery.Erase(t.Context(), log, job)
+			require.NoError(t, err)
 			return api.Open(t, log, target), log
 		}
 
