@@ -8,7 +8,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/intentlog/intentlog/internal/engine"
+	"github.com/intentlog/intentlog/internal/erase"
 	"github.com/intentlog/intentlog/internal/explain"
+	"github.com/intentlog/intentlog/internal/storeadmin"
 	"github.com/intentlog/intentlog/store"
 )
 
@@ -30,33 +32,72 @@ func deleteCommand(t *tool) *cobra.Command {
 }
 
 func deleteJobs(ctx context.Context, t *tool, log store.WorkerStore, jobs []string, damaged, yes bool) error {
-	timelines, err := findJobs(ctx, t, log, jobs)
-	if err != nil {
-		return err
-	}
-	for _, timeline := range timelines {
-		if timeline.State() == explain.Damaged && !damaged {
+	var timelines []*explain.Timeline
+	for _, job := range jobs {
+		switch timeline, err := findJobToRemove(ctx, log, job); {
+		case errors.Is(err, explain.ErrNoJob):
+			t.printf("%s  The job is not in the log.\n", job)
+		case err != nil:
+			return err
+		case timeline.State() == explain.Damaged && !damaged:
 			return fmt.Errorf("%w\njob %q is damaged, and its requests may have taken effect: to delete it anyway, add --damaged", timeline.Err, timeline.ID)
+		default:
+			timelines = append(timelines, timeline)
 		}
+	}
+	defer t.warnOfRemainingRows()
+
+	if !yes {
+		return describeDeletion(ctx, t, log, timelines)
 	}
 
 	var errs []error
 	for _, timeline := range timelines {
-		if !yes {
-			describeRemoval(t, timeline, "deleted")
-		} else if err := deleteJob(ctx, log, timeline); err != nil {
-			errs = append(errs, removalError(err, timeline, "delete"))
+		if err := deleteJob(ctx, log, timeline); err != nil {
+			errs = append(errs, deleteError(err, timeline))
 		} else {
 			t.printf("%s  The job is no longer in the log.\n", timeline.ID)
 		}
 	}
-
-	if !yes {
-		warnOfRedelivery(t)
-		t.printf(dryRun)
-	}
-	t.warnOfRemainingRows()
 	return errors.Join(errs...)
+}
+
+// describeDeletion prints the dry run.
+func describeDeletion(ctx context.Context, t *tool, log store.WorkerStore, timelines []*explain.Timeline) error {
+	undelivered, err := erase.Undelivered(ctx, log)
+	if err != nil {
+		return err
+	}
+
+	for _, timeline := range timelines {
+		var refusal error
+		switch {
+		case timeline.State() == explain.Damaged:
+		case timeline.Err != nil:
+			refusal = timeline.Err
+		case undelivered[timeline.ID]:
+			refusal = storeadmin.ErrUndelivered
+		default:
+			refusal = engine.CheckDeletable(&store.History{Job: timeline.ID, Records: timeline.Records, Now: timeline.Now})
+		}
+		describeRemoval(t, timeline, "deleted", refusal)
+	}
+
+	warnOfRedelivery(t)
+	t.printf(dryRun)
+	return nil
+}
+
+// deleteError adds the next step to the refusal of an open job.
+func deleteError(err error, timeline *explain.Timeline) error {
+	switch {
+	case errors.Is(err, engine.ErrTooRecent), !errors.Is(err, store.ErrJobOpen):
+		return err
+	case nextStep(timeline) == "":
+		return fmt.Errorf("job %q has ended, but its outcome is not yet delivered: make sure that the program "+
+			"that handles outcomes is running, and check intentctl list for its errors", timeline.ID)
+	}
+	return withNextStep(fmt.Errorf("can't delete %q: %w", timeline.ID, store.ErrJobOpen), timeline)
 }
 
 // deleteJob deletes a job that has ended, or one that is damaged and so can't end.

@@ -5,15 +5,17 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/spf13/cobra"
 
-	"github.com/intentlog/intentlog/internal/engine"
+	"github.com/intentlog/intentlog"
+	"github.com/intentlog/intentlog/intent"
+	"github.com/intentlog/intentlog/internal/erase"
 	"github.com/intentlog/intentlog/internal/explain"
-	"github.com/intentlog/intentlog/internal/history"
-	"github.com/intentlog/intentlog/internal/storeadmin"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/pgstore"
 )
@@ -30,20 +32,25 @@ The paths, headers, bodies, messages, reasons and computed values are removed, w
 Each action keeps its ID, idempotency key, target, digest, outcome, reference and times, and who
 decided it. If the program submits the job again, it gets the outcome, and nothing is sent.
 
+A name that ends in /* stands for every job below it: 'acme/ann/*' matches acme/ann/order-1, but not
+acme/ann itself. The command erases all the jobs that it can, and exits with 1 if a name matches
+nothing or a job keeps its data. With --older, it lists the old jobs that it has to leave, such as
+open ones, and then exits with 3.
+
 On PostgreSQL, run VACUUM FULL ANALYZE afterward. Until then, the data remains in the table's files,
 and in the planner's statistics.
 
 A job can be erased about a minute after its last event. A log on Fluss can't be erased.`,
-		Example: "  intentctl erase order-1700\n  intentctl erase order-1700 --yes\n  intentctl erase --older 90d --yes",
-		RunE: t.run(func(ctx context.Context, jobs []string) error {
+		Example: "  intentctl erase order-1700\n  intentctl erase 'acme/ann/*' --yes\n  intentctl erase --older 90d --yes",
+		RunE: t.run(func(ctx context.Context, names []string) error {
 			switch {
-			case (len(jobs) == 0) == (older.age == 0):
+			case (len(names) == 0) == (older.age == 0):
 				return usageErrorf("either name the jobs to erase, or use --older")
 			case t.log.isFluss():
 				return errors.New("a log on Fluss can't be erased, because its rows can't be changed, and intentctl delete only hides them: " +
 					"keep personal data out of the requests, or use SQLite or PostgreSQL")
-			case len(jobs) > 0:
-				return t.withLog(ctx, writeIf(yes), func(log store.WorkerStore) error { return eraseJobs(ctx, t, log, jobs, yes) })
+			case len(names) > 0:
+				return t.withLog(ctx, writeIf(yes), func(log store.WorkerStore) error { return eraseNamed(ctx, t, log, names, yes) })
 			}
 
 			if err := checkOlder(older); err != nil {
@@ -57,42 +64,138 @@ A job can be erased about a minute after its last event. A log on Fluss can't be
 	return cmd
 }
 
-func eraseJobs(ctx context.Context, t *tool, log store.WorkerStore, jobs []string, yes bool) error {
-	timelines, err := findJobs(ctx, t, log, jobs)
-	if err != nil {
+// eraseNamed erases the jobs that the names match. It checks all names before it erases anything,
+// but one that just matches nothing doesn't keep the others' jobs from being erased.
+func eraseNamed(ctx context.Context, t *tool, log store.WorkerStore, names []string, yes bool) error {
+	var jobs []string
+	var errs []error
+	for _, name := range names {
+		matched, err := matchJobs(ctx, log, name)
+		if err != nil && !errors.Is(err, intentlog.ErrNotRecorded) {
+			return err
+		}
+		jobs = append(jobs, matched...)
+		errs = append(errs, err)
+	}
+	if len(jobs) == 0 {
+		return errors.Join(errs...)
+	}
+
+	slices.Sort(jobs)
+	report, err := eraseJobs(ctx, t, log, slices.Compact(jobs), erase.Options{DryRun: !yes})
+	for _, job := range report.Skipped {
+		t.printf("%s  The job has no data to erase.\n", job)
+	}
+	if yes {
+		for _, job := range report.Erased {
+			t.printf("%s  The job's data is erased.\n", job)
+		}
+	} else if err := cmp.Or(err, describeErasable(ctx, t, log, report.Erased)); err != nil {
 		return err
 	}
-	for _, timeline := range timelines {
-		if timeline.Err != nil {
-			return withNextStep(timeline.Err, timeline)
+
+	for _, r := range report.Refused {
+		timeline := readJob(ctx, log, r.Job)
+		if !yes && errors.Is(r.Err, store.ErrJobOpen) { // It may end before the real run.
+			describeRemoval(t, timeline, "erased", r.Err)
+		} else {
+			errs = append(errs, withNextStep(r.Err, timeline))
 		}
 	}
 
-	if !yes {
+	printErased(t, len(report.Erased), yes)
+	return errors.Join(append(errs, err)...)
+}
+
+// matchJobs is like [erase.Match], but says what is wrong with a name that an operator may have
+// copied from another command, such as an action's ID.
+func matchJobs(ctx context.Context, log store.WorkerStore, name string) ([]string, error) {
+	if !strings.Contains(name, "*") {
+		switch _, err := findJobToRemove(ctx, log, name); {
+		case err == nil:
+			return []string{name}, nil
+		case !errors.Is(err, explain.ErrNoJob):
+			return nil, err
+		}
+	}
+
+	jobs, err := erase.Match(ctx, log, name)
+	if errors.Is(err, intent.ErrInvalid) {
+		err = usageError{err}
+	}
+	return jobs, err
+}
+
+// eraseOld erases the jobs that ended before the cutoff, and lists those that it has to leave.
+func eraseOld(ctx context.Context, t *tool, log store.WorkerStore, cutoff time.Time, yes bool) error {
+	jobs, damage := erase.Old(ctx, log, cutoff)
+	if damage != nil && !errors.Is(damage, store.ErrCorrupt) {
+		return damage
+	}
+	if damage != nil {
+		damage = fmt.Errorf("%w\nsome jobs weren't read, and keep their data: run intentctl verify", damage)
+	}
+
+	report, err := eraseJobs(ctx, t, log, jobs, erase.Options{DryRun: !yes, Cutoff: cutoff})
+	t.printf("The cutoff is %s.\n", formatCutoff(cutoff))
+	for _, r := range report.Refused {
+		describeRemoval(t, readJob(ctx, log, r.Job), "erased", r.Err)
+	}
+	if n := len(report.Refused); n > 0 {
+		t.printf("%s. Once a job has ended, erase it by name, because --older counts from its last event.\n",
+			explain.Count(n, "old job keeps its data", "old jobs keep their data"))
+	}
+	printErased(t, len(report.Erased), yes)
+
+	if damage == nil && err == nil && len(report.Refused) > 0 {
+		return exitAttention
+	}
+	return errors.Join(damage, err)
+}
+
+// eraseJobs is like [erase.Jobs], and shows its progress.
+func eraseJobs(ctx context.Context, t *tool, log store.WorkerStore, jobs []string, opts erase.Options) (erase.Report, error) {
+	show, done := t.progress("of " + explain.Jobs(len(jobs)))
+	defer done()
+
+	opts.Progress = show
+	report, err := erase.Jobs(ctx, log, jobs, opts)
+	if err != nil {
+		err = fmt.Errorf("%w\nthe command didn't get to %s: run it again", err, explain.Jobs(len(report.Unreached)))
+	}
+	return report, err
+}
+
+// describeErasable prints the jobs that a real run would erase.
+func describeErasable(ctx context.Context, t *tool, log store.WorkerStore, jobs []string) error {
+	for batch := range slices.Chunk(jobs, 200) {
+		timelines := explain.ReadAll(ctx, log, batch...)
+		if err := explain.ReadError(timelines); err != nil {
+			return err
+		}
 		for _, timeline := range timelines {
-			describeRemoval(t, timeline, "erased")
+			describeRemoval(t, timeline, "erased", nil)
 		}
-		t.printf(dryRun)
-		return nil
+	}
+	return nil
+}
+
+// readJob reads a job in order to describe it. If that fails, the timeline's Err is set.
+func readJob(ctx context.Context, log store.WorkerStore, job string) *explain.Timeline {
+	return explain.ReadAll(ctx, log, job)[0]
+}
+
+// printErased prints how many jobs were erased, or would be.
+func printErased(t *tool, n int, yes bool) {
+	if !yes {
+		t.printf("%s would be erased.\n"+dryRun, explain.Jobs(n))
+		return
 	}
 
-	var errs []error
-	erased := false
-	for _, timeline := range timelines {
-		switch hadData, err := eraseJob(ctx, log, timeline.ID, time.Time{}); {
-		case err != nil:
-			errs = append(errs, removalError(err, timeline, "erase"))
-		case hadData:
-			erased = true
-			t.printf("%s  The job's data is erased.\n", timeline.ID)
-		default:
-			t.printf("%s  The job has no data to erase.\n", timeline.ID)
-		}
-	}
-	if erased {
+	t.printf("%s erased.\n", explain.Count(n, "job was", "jobs were"))
+	if n > 0 {
 		adviseVacuum(t)
 	}
-	return errors.Join(errs...)
 }
 
 // adviseVacuum says how to remove the copies that PostgreSQL keeps of erased data. Without ANALYZE,
@@ -102,96 +205,4 @@ func adviseVacuum(t *tool) {
 		table := pgx.Identifier{cmp.Or(t.log.schema, pgstore.DefaultSchema), "job_events"}.Sanitize()
 		t.printf("The server still has copies. To remove them, run this as the table's owner; the log is blocked meanwhile:\n  VACUUM FULL ANALYZE %s;\n", table)
 	}
-}
-
-// eraseOld erases the jobs that ended before the cutoff. A job that can't be erased doesn't keep
-// the others from it, but is an error, because its data remains.
-func eraseOld(ctx context.Context, t *tool, log store.WorkerStore, cutoff time.Time, yes bool) error {
-	var jobs []string
-	var errs []error
-	err := log.Scan(ctx, true, func(h store.History) error {
-		switch events, err := planErase(&h, cutoff); {
-		case errors.Is(err, store.ErrJobOpen):
-		case err != nil:
-			errs = append(errs, withNextStep(err, explain.NewTimeline(h)))
-		case len(events) > 0:
-			jobs = append(jobs, h.Job)
-		}
-		return nil
-	})
-	if err != nil && !errors.Is(err, store.ErrCorrupt) {
-		return err
-	}
-	if err != nil {
-		errs = append(errs, fmt.Errorf("%w\nsome jobs weren't read, and keep their data: run intentctl verify", err))
-	}
-
-	if !yes {
-		t.printf("%s would be erased: those that ended before %s, and still have their data.\n"+dryRun,
-			explain.Count(len(jobs), "job", "jobs"), formatCutoff(cutoff))
-		return errors.Join(errs...)
-	}
-
-	erased, err := eraseEach(ctx, t, log, jobs, cutoff)
-	t.printf("%s erased.\n", explain.Count(erased, "job was", "jobs were"))
-	if erased > 0 {
-		adviseVacuum(t)
-	}
-	return errors.Join(append(errs, err)...)
-}
-
-// eraseEach erases jobs, and returns their number. It stops at an error that isn't about one job.
-func eraseEach(ctx context.Context, t *tool, log store.WorkerStore, jobs []string, cutoff time.Time) (erased int, _ error) {
-	show, done := t.progress("of " + explain.Count(len(jobs), "job", "jobs"))
-	defer done()
-
-	var errs []error
-	for i, job := range jobs {
-		show(i)
-		switch hadData, err := eraseJob(ctx, log, job, cutoff); {
-		case errors.Is(err, store.ErrJobOpen), errors.Is(err, store.ErrConflict):
-			errs = append(errs, err)
-		case err != nil:
-			return erased, errors.Join(append(errs, err)...)
-		case hadData:
-			erased++
-		}
-	}
-	return erased, errors.Join(errs...)
-}
-
-// eraseJob erases a job as [planErase] says, and reports whether it has removed any data.
-func eraseJob(ctx context.Context, log store.WorkerStore, job string, cutoff time.Time) (bool, error) {
-	h, err := log.Load(ctx, job)
-	if err != nil {
-		return false, err
-	}
-	events, err := planErase(&h, cutoff)
-	if len(events) == 0 {
-		return false, err
-	}
-
-	last := len(events) - 1
-	err = storeadmin.Of(log).Erase(ctx, h.Head, events[:last], events[last])
-	if errors.Is(err, store.ErrConflict) {
-		err = fmt.Errorf("job %q has just changed; try again in a minute: %w", job, err)
-	}
-	return err == nil, err
-}
-
-// planErase is like [history.Erase], but refuses a job that couldn't be deleted. Unless cutoff is
-// zero, it leaves a job alone whose last event isn't before that time.
-func planErase(h *store.History, cutoff time.Time) ([]store.Event, error) {
-	if n := len(h.Records); n == 0 || (!cutoff.IsZero() && h.Records[n-1].CommitMS >= cutoff.UnixMilli()) {
-		return nil, nil
-	}
-
-	events, err := history.Erase(h)
-	if len(events) == 0 {
-		return nil, err
-	}
-	if err := engine.CheckDeletable(h); err != nil {
-		return nil, err
-	}
-	return events, nil
 }

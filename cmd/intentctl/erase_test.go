@@ -58,17 +58,19 @@ func eachErasable(t *testing.T, test func(*testing.T, *erasable)) {
 		test(t, e.start("sqlite", path+"?_pragma=busy_timeout(10000)"))
 	})
 
-	t.Run("postgres", func(t *testing.T) {
-		url := pgtest.Run(t, nil).URL("postgres")
-		runAt(t, url, exitOK, "migrate")
-		log, err := pgstore.Open(t.Context(), url, nil)
-		require.NoError(t, err)
-		e := &erasable{t: t, address: url, log: log, prefix: "intentlog."}
-		e.enqueue = func(job, name string, in intent.Intent) (string, []any, error) {
-			return pgstore.Enqueue("", job, name, in)
-		}
-		test(t, e.start("pgx", url))
-	})
+	t.Run("postgres", func(t *testing.T) { test(t, erasableOnPostgres(t)) })
+}
+
+func erasableOnPostgres(t *testing.T) *erasable {
+	url := pgtest.Run(t, nil).URL("postgres")
+	runAt(t, url, exitOK, "migrate")
+	log, err := pgstore.Open(t.Context(), url, nil)
+	require.NoError(t, err)
+	e := &erasable{t: t, address: url, log: log, prefix: "intentlog."}
+	e.enqueue = func(job, name string, in intent.Intent) (string, []any, error) {
+		return pgstore.Enqueue("", job, name, in)
+	}
+	return e.start("pgx", url)
 }
 
 func (e *erasable) start(driver, source string) *erasable {
@@ -401,7 +403,7 @@ func TestEraseRefused(t *testing.T) {
 			require.Contains(t, runAt(t, address, exitFailure, "erase", "paid", "--yes"), "intentctl migrate --delete")
 			e.ctl(exitOK, "migrate", "--role", "shop", "--delete")
 		}
-		out := runAt(t, address, exitFailure, "erase", "--older", "90s", "--yes")
+		out := runAt(t, address, exitAttention, "erase", "--older", "90s", "--yes")
 		require.Contains(t, out, "1 job was erased")
 		require.Contains(t, out, "not yet delivered")
 		require.Equal(t, []bool{false, true, true}, []bool{e.hasData("paid"), e.hasData("held"), e.hasData("undelivered")})
@@ -456,7 +458,7 @@ func TestRemoveDamagedJob(t *testing.T) {
 		e.age()
 
 		require.Contains(t, e.ctl(exitFailure, "erase", job, "--yes"), "--damaged")
-		require.Contains(t, e.ctl(exitFailure, "erase", "--older", "90s", "--yes"), "--damaged")
+		require.Contains(t, e.ctl(exitAttention, "erase", "--older", "90s", "--yes"), "--damaged")
 		require.False(t, e.hasData("paid"))
 		require.Contains(t, e.ctl(exitOK, "delete", job, "--damaged", "--yes"), "no longer in the log")
 	})

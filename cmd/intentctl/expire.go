@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/intentlog/intentlog/internal/erase"
 	"github.com/intentlog/intentlog/internal/explain"
 	"github.com/intentlog/intentlog/store"
 )
@@ -58,15 +59,20 @@ func expireAll(ctx context.Context, log store.WorkerStore, age time.Duration) (d
 	}
 }
 
-// countOld prints how many jobs ended before the given time.
+// countOld prints how many jobs ended before the given time, and can be deleted.
 func countOld(ctx context.Context, t *tool, log store.WorkerStore, before time.Time) error {
+	undelivered, err := erase.Undelivered(ctx, log)
+	if err != nil {
+		return err
+	}
+
 	var ended, old int
-	err := eachJob(ctx, log, true, func(timeline *explain.Timeline) {
+	err = eachJob(ctx, log, true, func(timeline *explain.Timeline) {
 		if timeline.Err != nil || timeline.Job.Index().State != store.Ended {
 			return
 		}
 		ended++
-		if timeline.Job.LastMS < before.UnixMilli() {
+		if timeline.Job.LastMS < before.UnixMilli() && !undelivered[timeline.ID] {
 			old++
 		}
 	})
