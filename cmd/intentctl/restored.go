@@ -35,7 +35,8 @@ of that event, which on Fluss is that of the bucket that ends first.
  5. Use "intentctl give-up" on each job that got further than the log shows. Step 3 prints those whose
     code hadn't finished, but check the others too, even if they look done. Giving up doesn't stop enqueuing, and
     can't protect a job that is missing from the log, so don't redeliver such work.
- 6. Start the workers and loops again. If the program saves a bookmark of the log, discard that first.`,
+ 6. Start the workers and loops again. If the program saves a bookmark of the log, discard that first.
+ 7. Repeat each erasure since the backup was made, with "intentctl erase", because the data is back.`,
 		Example: "  intentctl restored\n  intentctl restored --yes",
 		RunE: t.run(func(ctx context.Context, _ []string) error {
 			err := t.withLog(ctx, restoreIf(yes), func(log store.WorkerStore) error { return holdRestored(ctx, t, log, yes) })
