@@ -54,8 +54,9 @@ var (
 // If Resolve, Cancel or Report returns one of these errors, it hasn't changed the action. Package
 // recovery has those functions, and a Worker has them as methods.
 var (
-	// ErrNotRecorded reports that the action is not in the log. Receipt returns it too.
-	// It doesn't match [ErrNoEffect], because another call may record the action at any time.
+	// ErrNotRecorded reports that the action is not in the log. Receipt returns it too, and so does
+	// recovery.Erase for a name that matches no job. It doesn't match [ErrNoEffect], because another
+	// call may record the action at any time.
 	ErrNotRecorded = errors.New("the action is not recorded")
 	// ErrNotHeld reports that the hold has already been resolved or replaced, or never existed.
 	ErrNotHeld = errors.New("no such hold")

@@ -103,5 +103,6 @@
 //
 // This package and a Worker use the same log format and rules, so either can usually finish what
 // the other started. Finished jobs stay in the log until you remove them, for example with
-// "intentctl expire". The command intentctl works only with the stores of this module.
+// "intentctl expire". To remove only a customer's data, call [Erase], and to stop all sending, call
+// [Pause]. The command intentctl works only with the stores of this module.
 package recovery

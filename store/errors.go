@@ -9,9 +9,9 @@ var (
 	// ErrConflict reports that another writer has appended to the job since it was loaded. Load the
 	// job again, and make the decision again.
 	ErrConflict = errors.New("job history has changed")
-	// ErrJobOpen reports that a job can't be deleted yet because it is still open, or because one
-	// of its outcomes is undelivered. Worker.DeleteJobs also returns it for a job that a delayed
-	// append could still start again; see [MaxAppendDelay].
+	// ErrJobOpen reports that a job can't be deleted or erased yet because it is still open, or
+	// because one of its outcomes is undelivered. Worker.DeleteJobs and recovery.Erase also return it
+	// for a job that a delayed append could still start again; see [MaxAppendDelay].
 	ErrJobOpen = errors.New("job is still open")
 	// ErrClosed reports that the store is closed.
 	ErrClosed = errors.New("store is closed")

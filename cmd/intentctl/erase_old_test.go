@@ -15,6 +15,7 @@ func TestEraseOldCountsWhatItLeaves(t *testing.T) {
 		e.exec("UPDATE " + e.prefix + "log SET on_outcome = true")
 		e.book("undelivered", "/invoices")
 		e.exec("UPDATE " + e.prefix + "log SET on_outcome = false")
+		e.ctl(exitOK, "pause", "mail", "--by", "ada", "--why", "it is no job of the program")
 		e.age()
 
 		// Of the open jobs with a recent event, only one has been open for long.

@@ -12,7 +12,7 @@
 // "intentctl help" for the list of commands.
 //
 // The exit status is 0 on success, 1 on failure, 2 for an invalid command line, and 3 if
-// "intentctl list" found something that needs attention.
+// "intentctl list" or "intentctl erase --older" found something that needs attention.
 package main
 
 import (

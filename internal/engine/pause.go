@@ -15,9 +15,9 @@ import (
 
 // This file records pauses. pausereading.go reads them, and paused.go heeds them.
 
-// PauseDelay is how long after its append a pause holds in every process. It leaves a call half a
-// second between its last check of a reading and the start of its request.
-const PauseDelay = readingLifetime + 500*time.Millisecond
+// pauseDelay is how long after its append a pause holds in every process. It exceeds
+// [readingLifetime], to leave a call time between its last check and the start of its request.
+const pauseDelay = 2 * time.Second
 
 // Pause stops the requests to the targets that match a pattern, until the given time unless that is
 // zero. It replaces a pause with the same pattern, and returns once the pause holds.
@@ -46,7 +46,7 @@ func (e *Engine) Pause(ctx context.Context, pattern, by, why string, until time.
 // awaitPause waits until no process can have a reading from before a pause, and checks that they
 // could all read it.
 func (e *Engine) awaitPause(ctx context.Context, pattern string) error {
-	if err := backoff.Sleep(ctx, PauseDelay); err != nil {
+	if err := backoff.Sleep(ctx, pauseDelay); err != nil {
 		return err
 	}
 

@@ -62,7 +62,7 @@ func (s *resolver) checkPause(ctx context.Context) (err error) {
 // starts, so it starts over if the check has had to wait. It tolerates a longer wait each time,
 // because nothing could be sent through a log that is always slow.
 func withPauseCheck(confirm, check func() error) error {
-	for tolerated := moment; ; tolerated = min(2*tolerated, readingLifetime) {
+	for tolerated := time.Millisecond; ; tolerated = min(4*tolerated, readingLifetime) {
 		if err := confirm(); err != nil {
 			return err
 		}

@@ -16,6 +16,7 @@ import (
 	"github.com/intentlog/intentlog/internal/decide"
 	"github.com/intentlog/intentlog/internal/engine"
 	"github.com/intentlog/intentlog/internal/history"
+	"github.com/intentlog/intentlog/internal/ids"
 	"github.com/intentlog/intentlog/internal/storeadmin"
 	"github.com/intentlog/intentlog/store"
 )
@@ -146,7 +147,7 @@ func (e *eraser) try(ctx context.Context, job string) (hadData bool, err error) 
 // plan is like [history.Erase], but refuses a job that couldn't be deleted. It returns neither
 // events nor an error for a job that is to be skipped.
 func plan(h *store.History, cutoff time.Time) ([]store.Event, error) {
-	if h.Events == 0 || (!cutoff.IsZero() && !isOld(h, cutoff)) {
+	if h.Events == 0 || h.Job == ids.Pauses || (!cutoff.IsZero() && !isOld(h, cutoff)) {
 		return nil, nil
 	}
 

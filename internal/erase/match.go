@@ -26,7 +26,7 @@ func Match(ctx context.Context, log store.Store, name string) ([]string, error) 
 		// Jobs such as acme//order-1 can exist, but they belong to everyone who had no ID.
 		return nil, noMatch(name, "the ID before /* is empty")
 	}
-	if err := ids.Check("job ID", parent, ids.Max); err != nil {
+	if err := ids.CheckJob(parent); err != nil {
 		return nil, decide.Mark(err, intent.ErrInvalid)
 	}
 
