@@ -108,15 +108,15 @@ func (s *resolver) applyPlan(ctx context.Context, planned decide.Verb, head stor
 	return nil, s.outcome().Err()
 }
 
-// claimPlanned appends the claim for a planned request, unless the call already has it or the
-// request is no longer to be sent.
+// claimPlanned appends the claim for a planned request, unless the call already has it, the
+// request is no longer to be sent, or its target is paused.
 func (s *resolver) claimPlanned(ctx context.Context, head store.Head) error {
 	a := s.journal.state.Action(s.action)
 	next := decide.Next(s.facts(a))
 	switch {
 	case s.changedSince(head):
 		return errOutdated
-	case next.Verb != decide.Send || s.mayBegin(a):
+	case next.Verb != decide.Send:
 		return nil
 	case len(s.req.Missing) > 0:
 		// Without its secrets, the program would send a different request than the SDK did.
@@ -126,7 +126,7 @@ func (s *resolver) claimPlanned(ctx context.Context, head store.Head) error {
 	if err := s.heedPause(ctx); err != nil {
 		return err
 	}
-	return s.appendClaim(ctx, a, next)
+	return withPauseCheck(func() error { return s.secureClaim(ctx) }, func() error { return s.heedPause(ctx) })
 }
 
 // recordPlanned records the step that is due now. If that is the planned request, it returns the
@@ -142,11 +142,7 @@ func (s *resolver) recordPlanned(ctx context.Context, planned decide.Verb, head 
 	case s.changedSince(head):
 		return nil, errOutdated
 	case next.Verb == decide.Send && planned == decide.Send && s.mayBegin(a):
-		claim := s.newClaim(a) // Its age includes a wait for the pauses.
-		if err := s.heedPause(ctx); err != nil {
-			return nil, err
-		}
-		return claim, nil
+		return s.newClaim(a), nil
 	case next.Verb == decide.Send || next.Verb == decide.LookUp || s.facts(a).IsStaleReview(next):
 		return nil, errOutdated
 	case next.Verb == decide.Done:
