@@ -56,6 +56,9 @@ func (f Facts) HoldAfterStop(stop Step) history.Hold {
 		h.Message = last.Message
 		h.From = last.From
 	}
+	if h.From == history.FromReport {
+		h.By = "" // Readers would take it for the author of a second report.
+	}
 	return h
 }
 
