@@ -202,7 +202,7 @@ func TestDryRunSkipsDamagedJob(t *testing.T) {
 		_, err := m.Append(t.Context(), "news-1", store.Head{}, []store.Event{damaged}, store.Index{State: store.Held})
 		require.NoError(t, err)
 
-		require.Contains(t, m.run(t.Context(), exitOK, "confirm --job news"), "not possible for 1 more")
+		require.Contains(t, m.run(t.Context(), exitOK, "confirm --job news"), "not possible for 1 request")
 		m.run(t.Context(), exitOK, "recover --job news --yes")
 	})
 }

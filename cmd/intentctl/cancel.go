@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -88,40 +89,39 @@ func (c *canceler) cancelNamed(ctx context.Context, log store.WorkerStore, args 
 		return err
 	}
 
-	// Whether a request in flight can be canceled is known only later, and the command shouldn't
-	// cancel just the rest of its job.
-	points, _ := name.Points(explain.Cancel)
-	if first := job.Job.Action(points[0].Action); len(points) > 1 && first.MayHaveArrived() {
-		return tooLateError(job, first.ID, len(points))
-	}
-
 	tally := apply(ctx, c.tool, log, s)
-	if tally.Changed > 0 {
-		return explainTooLate(ctx, log, job.ID, points)
-	}
-	if !tally.Complete() {
+	if tally.IsUnfinished() {
 		return printTally(ctx, c.tool, tally)
 	}
-	for _, p := range slices.Backward(points) {
-		if err := printAction(ctx, c.tool, log, p.Action); err != nil {
-			return err
-		}
-	}
-	return nil
+	points, _ := name.Points(explain.Cancel)
+	return c.printOutcomes(ctx, log, job.ID, points)
 }
 
-// explainTooLate returns the error for the first of the points that a worker has reached before the
-// cancellation.
-func explainTooLate(ctx context.Context, log store.WorkerStore, id string, points []explain.Point) error {
-	job, err := explain.Find(ctx, log, id)
+// printOutcomes prints what has become of the actions that a command has named. It returns an error
+// if one of them may have taken effect, so that a script doesn't go on to replace it.
+func (c *canceler) printOutcomes(ctx context.Context, log store.WorkerStore, id string, points []explain.Point) (tooLate error) {
+	h, err := log.Load(ctx, id) // A view may not have the cancellations yet.
 	if err != nil {
 		return err
 	}
-	i := slices.IndexFunc(points, func(p explain.Point) bool {
+
+	job := explain.NewTimeline(h)
+	for _, p := range slices.Backward(points) {
 		a := job.Job.Action(p.Action)
-		return a != nil && a.Status != history.Rejected
-	})
-	return tooLateError(job, points[max(i, 0)].Action, 1)
+		switch {
+		case a == nil:
+			return fmt.Errorf("action %q is no longer in the log", p.Action)
+		case explain.IsStopped(a):
+			c.printf("%s: Stopped\n", a.ID)
+		default:
+			c.printf("%s: %s\n", a.ID, explain.StateOf(a))
+		}
+
+		if a.Status != history.Rejected || a.Disputed() {
+			tooLate = tooLateError(job, a)
+		}
+	}
+	return tooLate
 }
 
 // cancelMatching cancels the requests that match the filter, or does a dry run.
@@ -135,12 +135,13 @@ func (c *canceler) cancelMatching(ctx context.Context, log store.WorkerStore) er
 	// sent shrinks every second.
 	switch n := s.Ready(); {
 	case c.count == 0 && n == 0:
-		return errors.New("no matching request can be canceled: all have ended, or may have reached their service")
+		return errors.New(strings.Join(append([]string{"no matching request can be canceled or stopped"}, s.LeftOut()...), "\n"))
 	case c.count == 0:
 		c.printf("%s, such as %s.\n", explain.Requests(n), s.Example())
-		if s.Impossible > 0 {
-			c.printf("It is too late for %s more, which may have reached the service.\n", explain.Number(s.Impossible))
+		if s.Stops > 0 {
+			c.printf("%s of them may have reached the service, and would only be stopped.\n", explain.Number(s.Stops))
 		}
+		c.printLines(s.LeftOut())
 		printLater(c.tool, s.Later)
 		c.printDryRun(c.tool, n)
 		return nil

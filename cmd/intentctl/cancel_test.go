@@ -46,12 +46,12 @@ func TestCancelWithFilter(t *testing.T) {
 	const by = " --by ada --why mistake"
 	dryRun := f.run(ctx, exitOK, "cancel --target mail --job news-"+by)
 	// Requests that were recorded in the same millisecond have no order, so any can be the example.
-	require.Regexp(t, `^4 requests, such as (news-throttled/mail0|news-1/mail[01]|news-2/mail1).\n`+
-		`It is too late for 1 more, which may have reached the service.\n`+
-		`Nothing was done. To go ahead, add: --count 4 --until 20\d\d-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z\n$`, dryRun)
+	require.Regexp(t, `^5 requests, such as (news-(throttled|lost)/mail0|news-1/mail[01]|news-2/mail1).\n`+
+		`1 of them may have reached the service, and would only be stopped.\n`+
+		`Nothing was done. To go ahead, add: --count 5 --until 20\d\d-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z\n$`, dryRun)
 	require.Contains(t, f.run(ctx, exitOK, "cancel --reason throttled"), "1 request, such as news-throttled/mail0.")
 	require.Contains(t, f.run(ctx, exitFailure, "cancel --older 1h"), "no matching request")
-	require.Contains(t, f.run(ctx, exitFailure, "cancel --target mail --count 4"+anyTime+by), "5 requests match now, not 4")
+	require.Contains(t, f.run(ctx, exitFailure, "cancel --target mail --count 5"+anyTime+by), "6 requests match now, not 5")
 	for _, misuse := range []string{
 		"cancel" + by,
 		"cancel news-1 --target mail" + by,
@@ -65,8 +65,7 @@ func TestCancelWithFilter(t *testing.T) {
 		f.run(ctx, exitUsage, misuse)
 	}
 
-	require.Equal(t, "4 requests canceled, 1 skipped.\nIt is too late for 1 request, which may have reached the service.\n",
-		f.run(ctx, exitOK, "cancel --target mail --job news-"+goAhead(dryRun)))
+	require.Contains(t, f.run(ctx, exitOK, "cancel --target mail --job news-"+goAhead(dryRun)), "4 requests canceled, 1 stopped.\n")
 	require.Regexp(t, `^3 requests, such as (news-[23]/crm0|welcome-1/mail0).\n`, f.run(ctx, exitOK, "cancel --job -"))
 }
 
@@ -99,7 +98,7 @@ func TestCancelBatchThatIsBeingSent(t *testing.T) {
 	out := f.run(ctx, exitFailure, "cancel --target mail"+goAhead(dryRun))
 	require.NoError(t, w.Close())
 
-	numbers := regexp.MustCompile(`^(\d+) requests canceled, (\d+) skipped`).FindStringSubmatch(out)
+	numbers := regexp.MustCompile(`(?m)^(\d+) requests canceled, (\d+) skipped`).FindStringSubmatch(out)
 	require.NotNil(t, numbers, out)
 	require.Equal(t, []string{strconv.Itoa(batch - int(sent.Load())), strconv.Itoa(int(sent.Load()))}, numbers[1:])
 }

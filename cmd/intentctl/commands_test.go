@@ -136,8 +136,7 @@ func TestCancelJob(t *testing.T) {
 	require.Contains(t, f.run(t.Context(), exitFailure, "cancel j refund"+by), `action not found: "j/refund"`)
 	require.Equal(t, "j/mail: Canceled\nj/pay: Canceled\n", f.run(t.Context(), exitOK, "cancel j"+by))
 	require.Contains(t, f.run(t.Context(), exitFailure, "cancel invoice-0"+by), `"invoice-0/payout": a request may have arrived`)
-	require.Contains(t, f.run(t.Context(), exitOK, "trace invoice-0"), "intentctl cancel invoice-0/mail", "nothing was canceled")
-	require.Equal(t, "invoice-0/mail: Canceled\n", f.run(t.Context(), exitOK, "cancel invoice-0/mail"+by))
+	require.Contains(t, f.run(t.Context(), exitOK, "cancel invoice-0/mail"+by), "This decision was already saved.")
 }
 
 func TestOperatorNames(t *testing.T) {

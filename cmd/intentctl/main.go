@@ -183,6 +183,12 @@ func (t *tool) withLog(ctx context.Context, mode access, fn func(store.WorkerSto
 
 func (t *tool) printf(format string, args ...any) { printf(t.stdout, format, args...) }
 
+func (t *tool) printLines(lines []string) {
+	for _, line := range lines {
+		t.printf("%s\n", line)
+	}
+}
+
 // progress returns a function that shows a running count on the terminal's current line, and one
 // that clears the line. Both do nothing if stderr is a file or a pipe.
 func (t *tool) progress(what string) (show func(int), done func()) {

@@ -4,9 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/intentlog/intentlog"
+	"github.com/intentlog/intentlog/internal/decide"
 	"github.com/intentlog/intentlog/internal/explain"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/ids"
@@ -27,7 +27,7 @@ func nextStep(t *explain.Timeline) string {
 	switch {
 	case t.IsPauses() && t.Job.Index().State != store.Ended:
 		return "the log keeps its pauses in this job; end them with intentctl resume, which also closes the job if they have run out"
-	case slices.Contains(t.Cancelable(), a):
+	case t.CancelVerdict(a) == explain.Cancel:
 		return fmt.Sprintf("action %q hasn't reached its service; wait for it to be sent, or use intentctl cancel %s", a.ID, a.ID)
 	case t.State() == explain.OnHold:
 		commands := "intentctl confirm " + a.HoldID
@@ -53,14 +53,15 @@ func withNextStep(err error, t *explain.Timeline) error {
 	return err
 }
 
-// tooLateError returns the error for an action that can't be canceled. actions is how many the
-// command would have canceled.
-func tooLateError(t *explain.Timeline, action string, actions int) error {
-	err := fmt.Errorf("action %q: %w", action, intentlog.ErrTooLate)
-	switch {
-	case actions > 1:
-		err = fmt.Errorf("%w: to cancel another action of the job, name it: intentctl cancel JOB ACTION", err)
-	case nextStep(t) == "":
+// tooLateError returns the error for an action that a cancellation couldn't end.
+func tooLateError(t *explain.Timeline, a *history.Action) error {
+	cause := intentlog.ErrTooLate
+	if explain.IsStopped(a) {
+		cause = decide.ErrStopped
+	}
+
+	err := fmt.Errorf("action %q: %w", a.ID, cause)
+	if nextStep(t) == "" {
 		return fmt.Errorf("%w\nthe job has ended, so its effect can only be undone at the service", err)
 	}
 	return withNextStep(err, t)

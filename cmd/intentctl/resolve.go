@@ -95,9 +95,7 @@ func (r *resolver) resolve(ctx context.Context, log store.WorkerStore, args []st
 	r.printWarnings(s)
 	if isDryRun {
 		r.printf("%s, such as %s.\n", explain.Requests(s.Ready()), s.Example())
-		if s.Impossible > 0 {
-			r.printf("This decision is not possible for %s more.\n", explain.Number(s.Impossible))
-		}
+		r.printLines(s.LeftOut())
 		if r.ruling.Verdict == history.Reject {
 			printLater(r.tool, s.Later)
 		}
@@ -116,8 +114,8 @@ func (r *resolver) checkCount(s *explain.Selection) error {
 		why := strings.Join(s.Explain(s.Unaccounted(r.count)), "\n")
 		return fmt.Errorf("%s now, not %s, so this run saved nothing\n%s\nreview the holds with intentctl list, and repeat the dry run",
 			explain.Count(n, "request matches", "requests match"), explain.Number(r.count), why)
-	case r.count == 0 && r.filter != (filter{}) && s.Ready() == 0 && s.Impossible > 0:
-		return errors.New("none of the matching holds allows this decision: intentctl trace JOB shows what is possible")
+	case r.count == 0 && r.filter != (filter{}) && s.Ready() == 0 && s.LeftOut() != nil:
+		return fmt.Errorf("none of the matching holds allows this decision: intentctl trace JOB shows what is possible\n%s", strings.Join(s.LeftOut(), "\n"))
 	case r.count == 0 && r.filter != (filter{}) && s.Ready() == 0:
 		return errNoHold
 	}
@@ -125,8 +123,8 @@ func (r *resolver) checkCount(s *explain.Selection) error {
 }
 
 func (r *resolver) printWarnings(s *explain.Selection) {
-	for _, warning := range slices.Sorted(maps.Keys(s.Warnings)) {
-		r.printf("%s %s\n", explain.WarningLead(r.ruling.Verdict, s.Warnings[warning]), warning)
+	for _, risk := range explain.SortRisks(slices.Collect(maps.Keys(s.Risks))) {
+		r.printf("%s %s\n", risk.Lead(s.Risks[risk]), risk.Text)
 	}
 	if s.Mix.IsMixed() {
 		r.printf("These requests failed in different ways, and may need different decisions:\n")

@@ -75,6 +75,8 @@ func addName(t *tool, s *explain.Selection, arg string, name explain.Name, verbo
 	switch {
 	case earlier != nil && s.Verdict == explain.Cancel:
 		return fmt.Errorf("%q %w, so nothing was done. %s\nto cancel what is open now, name each action, as intentctl trace %s shows", arg, errDecidedBefore, earlier.Named(), job.ID)
+	case earlier != nil && s.Verdict == history.Retry && explain.IsStopped(job.Job.Action(earlier.Action)):
+		return fmt.Errorf("%q was stopped, so nothing was done. %s\nto undo the stop and send the request again, use intentctl retry %s", arg, earlier.Named(), job.Job.Action(earlier.Action).HoldID)
 	case earlier != nil && len(job.Holds()) == 0:
 		return withNextStep(fmt.Errorf("%q %w, and is not on hold. %s", arg, errDecidedBefore, earlier.Named()), job)
 	case earlier != nil:
@@ -88,13 +90,13 @@ func addName(t *tool, s *explain.Selection, arg string, name explain.Name, verbo
 		switch answer.Result {
 		case explain.Lands, explain.Busy:
 		case explain.Impossible:
-			if err := whyImpossible(job, points[i], s.Verdict, len(points)); err != nil {
+			if err := whyImpossible(job, points[i], s.Verdict); err != nil {
 				return err
 			}
 		default:
 			// A withdrawal has done its job whoever made it, but a reference that wasn't saved is lost.
 			isSaved := answer.Result == explain.Yours && (s.Reference == "" || s.Reference == d.Reference)
-			isWithdrawn := d != nil && s.Withdraws() && d.Verdict == s.Verdict
+			isWithdrawn := d != nil && s.Withdraws() && d.Is(s.Verdict)
 			if !isSaved && !isWithdrawn {
 				return fmt.Errorf("%q: %s\nnothing was done; review the job with intentctl trace %s", arg, answer.Explain(s.Ruling), job.ID)
 			}
@@ -107,19 +109,19 @@ func addName(t *tool, s *explain.Selection, arg string, name explain.Name, verbo
 }
 
 // whyImpossible returns the error for a verdict that a point doesn't allow. It is nil if that needn't
-// stop the command. points is how many the name stands for.
-func whyImpossible(job *explain.Timeline, p explain.Point, verdict string, points int) error {
+// stop the command.
+func whyImpossible(job *explain.Timeline, p explain.Point, verdict string) error {
 	a := job.Job.Action(p.Action)
 	c := explain.CaseOf(job.For(a))
 	switch {
-	case verdict == explain.GiveUp && job.Job.End.GivenUp, verdict == explain.Cancel && a != nil && a.Status == history.Rejected && !a.Disputed():
+	case verdict == explain.Cancel: // The job's other requests are canceled anyway.
+		return nil
+	case verdict == explain.GiveUp && job.Job.End.GivenUp:
 		return nil // It has ended without success anyway.
 	case verdict == explain.GiveUp && job.Job.Finished:
 		return fmt.Errorf("job %q has finished, so there is nothing to give up", job.ID)
 	case verdict == explain.GiveUp:
 		return withNextStep(fmt.Errorf("can't give up %q: %w", job.ID, store.ErrJobOpen), job)
-	case verdict == explain.Cancel:
-		return tooLateError(job, p.Action, points)
 	case a == nil || !c.Allows(history.Confirm):
 		if nextStep(job) == "" {
 			return fmt.Errorf("%q is not on hold, and its job has ended: see intentctl trace %s", cmp.Or(p.Action, job.ID), job.ID)
@@ -133,6 +135,10 @@ func whyImpossible(job *explain.Timeline, p explain.Point, verdict string, point
 
 // apply writes a selection's ruling, and shows the progress.
 func apply(ctx context.Context, t *tool, log store.WorkerStore, s *explain.Selection) *explain.Tally {
+	if delay := s.Delay(); delay != "" {
+		printf(t.stderr, "%s\n", delay)
+	}
+
 	show, done := t.progress("of " + explain.Number(s.Ready()))
 	defer done()
 	return s.Apply(ctx, explain.NewWriter(ctx, log), show)

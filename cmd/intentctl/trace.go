@@ -71,8 +71,12 @@ func printSituation(t *tool, timeline *explain.Timeline, pauseNote string) {
 		choices = append(choices, choicesOf(c)...)
 	}
 
-	for _, a := range timeline.Cancelable() {
-		choices = append(choices, "intentctl cancel "+a.ID+` --by YOU --why "THE REASON"`, "  "+explain.CancelEffect)
+	effects := map[string]string{explain.Cancel: explain.CancelEffect, history.Stop: "Stop it. " + explain.StopEffect}
+	for i := range timeline.Job.Actions {
+		a := &timeline.Job.Actions[i]
+		if verdict := timeline.CancelVerdict(a); verdict != "" {
+			choices = append(choices, "intentctl cancel "+a.ID+` --by YOU --why "THE REASON"`, "  "+effects[verdict])
+		}
 	}
 	if timeline.CanGiveUp() {
 		choices = append(choices, "intentctl give-up "+timeline.ID+` --by YOU --why "THE REASON"`, "  "+explain.GiveUpEffect)
@@ -105,10 +109,12 @@ func choicesOf(c *explain.Case) (lines []string) {
 		if choice.Value == history.Confirm && c.NoReject == "" { // a confirmed action keeps its reference
 			lines = append(lines, "  If "+c.Service+" shows an ID for it, add: --reference ID")
 		}
-		if choice.Risk != "" {
-			lines = append(lines, "  "+choice.RiskTitle()+" "+choice.Risk)
+		for _, risk := range choice.Risks {
+			lines = append(lines, "  "+risk.Title+" "+risk.Text)
 		}
-		lines = append(lines, "  "+choice.IfWrong)
+		if choice.IfWrong != "" {
+			lines = append(lines, "  "+choice.IfWrong)
+		}
 	}
 	return lines
 }

@@ -26,6 +26,7 @@ type Case struct {
 	Since          time.Time
 	MayHaveArrived bool
 	LeftSandbox    bool // see [history.Hold]
+	Stopped        bool // see [IsStopped]
 	Clues          Clues
 
 	Check    string // what would happen if a worker checked now; empty if workers don't check this hold
@@ -74,9 +75,12 @@ func CaseOf(t *Timeline) *Case {
 	}
 
 	f := t.facts(a)
-	if f.Expired() && decide.AutoResolves(c.Reason, a.Hold.Manual) {
+	if f.IsPastExpires() && decide.AutoResolves(c.Reason, a.Hold.Manual) {
 		// The hold was recorded before the expiry, and its usual advice is to wait for a retry.
 		c.Next = "The request has since expired and won't be sent again. The worker checks it automatically."
+	}
+	if IsStopped(a) {
+		c.describeStop(t, a)
 	}
 	c.describeRetry(f)
 	if !a.Hold.Manual && !c.LeftSandbox {
@@ -142,11 +146,11 @@ func (c *Case) describeRetry(f decide.Facts) {
 	released := *f.Action
 	released.Status = history.Requested
 	released.Allowed = false
+	released.Stop = nil
 	f.Action = &released
 	step := decide.Next(f)
 	switch {
-	case c.LeftSandbox:
-		c.Risk = "It was saved for a sandbox, and would go to what may be the live service."
+	case step.Verb == decide.Send && (c.LeftSandbox || c.Stopped): // It has other risks.
 	case step.Verb == decide.Send:
 		c.Safe = "That is safe" + safeUntil(f) + ": " + step.Message + "."
 	case step.Reason == receipt.ReasonKeyExpired:
@@ -190,8 +194,12 @@ func (c *Case) describeCheck(f decide.Facts) {
 		return
 	case step.Verb == decide.Send:
 		c.Check = "it is sent again: " + step.Message + ". " + LoopKeepsSchedule
+	case step.Verb == decide.Reject && c.Stopped:
+		c.Check = "it counts as canceled."
 	case step.Verb == decide.Reject:
 		c.Check = "it expires without an effect."
+	case step.Reason == receipt.ReasonInFlight && c.Stopped:
+		c.Check = "it counts as canceled once the last request can no longer arrive."
 	case step.Reason == receipt.ReasonInFlight:
 		c.Check = "it is sent again once the last request can no longer arrive."
 		if !f.Expires.IsZero() {
@@ -251,42 +259,18 @@ func (c *Case) Choices() []Choice {
 		}}
 	}
 
-	if !c.MayHaveArrived && !c.LeftSandbox {
-		return []Choice{DoneAnotherWay(c.Service)}
+	choices := Choices(c.Service, c.MayHaveArrived, c.OffersRetry())
+	for i, choice := range choices {
+		choices[i].Risks = c.Risks(choice.Value)
+		if choice.Value == history.Retry {
+			choices[i].Safe = c.Safe
+		}
 	}
-	return Choices(c.Service, c.Safe, c.Risk, c.NoRetry == "")
+	return choices
 }
 
-// NeverSent warns against confirming a request that can't have arrived.
-const NeverSent = "Marking a request as done keeps it from being sent, so do that only if it was done another way."
-
-// DoneAnotherWay returns the choice to confirm a request that can't have arrived.
-func DoneAnotherWay(service string) Choice {
-	choice := Choices(service, "", "", false)[0]
-	choice.Label = "It was done another way"
-	choice.Risk = NeverSent
-	return choice
-}
-
-// WarningLead introduces the warning of a verdict on n requests.
-func WarningLead(verdict string, n int) string {
-	if verdict == history.Retry {
-		return Requests(n) + " may take effect twice."
-	}
-	return Count(n, "request was", "requests were") + " never sent."
-}
-
-// WarningOf returns what could go wrong if a verdict is applied to a held action. It is empty if
-// only the operator's finding can be wrong.
-func WarningOf(t *Timeline, verdict string) string {
-	switch a := t.Subject(); {
-	case verdict == history.Retry:
-		return CaseOf(t).Risk
-	case verdict == history.Confirm && !a.MayHaveArrived() && a.Contradiction == nil:
-		return NeverSent
-	}
-	return ""
-}
+// OffersRetry reports whether a retry is possible, and would change anything.
+func (c *Case) OffersRetry() bool { return c.NoRetry == "" && (c.MayHaveArrived || c.LeftSandbox) }
 
 // Choice is a decision that is offered to an operator.
 type Choice struct {
@@ -295,31 +279,33 @@ type Choice struct {
 	Button  string // text of the submit button
 	Effect  string // what happens next
 	Safe    string // why a retry can't take effect twice
-	Risk    string // see [WarningOf]
+	Risks   []Risk // what could go wrong
 	IfWrong string // what to do if the finding turns out to be wrong
 }
 
-// RiskTitle introduces the choice's Risk.
-func (c Choice) RiskTitle() string {
-	if c.Value == history.Retry {
-		return "This may create a duplicate."
+// Choices returns the decisions to offer for held requests. inDoubt reports whether one of them may
+// have arrived.
+func Choices(service string, inDoubt, withRetry bool) []Choice {
+	done := Choice{
+		Value: history.Confirm, Label: "It happened", Button: "Mark as done",
+		Effect: "Nothing is sent, and the job continues.", IfWrong: IfWrong(history.Confirm, service),
 	}
-	return "A request was never sent."
-}
+	all := []Choice{done, {
+		Value: history.Reject, Label: "It did not happen. Do not send it", Button: "Reject it",
+		Effect: "The job continues without it.", IfWrong: IfWrong(history.Reject, service),
+	}}
+	retry := Choice{
+		Value: history.Retry, Label: "It did not happen. Send it again", Button: "Send again",
+		Effect: "A worker sends the same request again.", IfWrong: IfWrong(history.Retry, service),
+	}
 
-// Choices returns the decisions to offer for a request that may have arrived.
-func Choices(service, safe, risk string, withRetry bool) []Choice {
-	all := []Choice{
-		{Value: history.Confirm, Label: "It happened", Button: "Mark as done", Effect: "Nothing is sent, and the job continues."},
-		{Value: history.Reject, Label: "It did not happen. Do not send it", Button: "Reject it", Effect: "The job continues without it."},
+	if !inDoubt {
+		done.Label = "It was done another way"
+		all = []Choice{done}
+		retry = Choice{Value: history.Retry, Label: "It is still wanted", Button: "Send it", Effect: "A worker sends the request."}
 	}
 	if withRetry {
-		all = append(all, Choice{
-			Value: history.Retry, Label: "It did not happen. Send it again", Button: "Send again", Effect: "A worker sends the same request again.", Safe: safe, Risk: risk,
-		})
-	}
-	for i := range all {
-		all[i].IfWrong = IfWrong(all[i].Value, service)
+		all = append(all, retry)
 	}
 	return all
 }

@@ -111,7 +111,7 @@ func TestCase(t *testing.T) {
 				held, err := w.Holds(t.Context())
 				require.NoError(t, err)
 				require.Equal(t, held[0].MayHaveArrived, got.MayHaveArrived)
-				require.Equal(t, held[0].MayHaveArrived, len(timeline.Cancelable()) == 0)
+				require.Equal(t, held[0].MayHaveArrived, timeline.CancelVerdict(timeline.Subject()) != explain.Cancel)
 				err = w.Resolve(t.Context(), got.ID, intentlog.Resolution{Verdict: intentlog.Resend, By: "ada", Why: "test"})
 				require.Equal(t, err == nil, got.Allows("retry"))
 			})

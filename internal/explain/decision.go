@@ -26,6 +26,7 @@ const (
 // verbs says what each verdict has done.
 var verbs = map[string]string{
 	history.Confirm: "Marked as done", history.Reject: "Rejected", history.Retry: "Retry allowed", Cancel: "Canceled", GiveUp: "Given up",
+	history.Stop:    "Stopped",
 	reportSucceeded: "Reported as succeeded", reportFailed: "Reported as failed", reportOther: "Result reported",
 }
 
@@ -46,9 +47,16 @@ type Decision struct {
 	closesDuplicate bool
 }
 
-// decisionOf returns the decision that r records, or nil unless r names an operator.
+// decisionOf returns the decision that r records, or nil unless r names an operator or is a stop.
+//
+// The author of a stop is also named in the holds around it, and in the rejection if a lookup
+// disproves the request. Those are no further decisions.
 func decisionOf(r *store.Record) *Decision {
-	var doc struct{ Decision, By, Reason, Message, Reference string }
+	var doc struct {
+		Decision, By, Reason, Message, Reference, From string
+
+		MayHaveArrived bool `json:"may_have_arrived"`
+	}
 	if r.Type == store.ActionRequested || !strings.Contains(r.Detail, `"by":`) || history.Decode(r.Detail, &doc) != nil {
 		return nil
 	}
@@ -57,6 +65,7 @@ func decisionOf(r *store.Record) *Decision {
 	}
 
 	d := &Decision{Ruling: Ruling{By: doc.By, Reference: doc.Reference}, ID: r.EventID, Action: r.ActionID, At: time.UnixMilli(r.CommitMS).UTC()}
+	isCanceled := r.Type == store.ActionRejected && doc.Reason == string(receipt.ReasonCanceled)
 	switch {
 	case r.Type == store.HoldResolved:
 		d.Verdict = doc.Decision
@@ -64,7 +73,9 @@ func decisionOf(r *store.Record) *Decision {
 	case r.Type == store.Completed:
 		d.Verdict = GiveUp
 		d.Why = doc.Message
-	case r.Type == store.ActionRejected && doc.Reason == string(receipt.ReasonCanceled):
+	case r.Type == store.HoldUnknown && doc.From != history.FromReport, isCanceled && doc.MayHaveArrived:
+		return nil
+	case isCanceled:
 		d.Verdict = Cancel
 		d.Why = doc.Message
 	case r.Type == store.ActionRejected:
@@ -134,6 +145,11 @@ func (t *Timeline) DecisionByID(event string) *Decision {
 	return t.lastDecision(func(d *Decision) bool { return d.ID == event })
 }
 
+// Is reports whether the decision is what a verdict records.
+func (d *Decision) Is(verdict string) bool {
+	return d.Verdict == verdict || (d.Verdict == history.Stop && verdict == Cancel)
+}
+
 // verb says what the decision has done.
 func (d *Decision) verb() string {
 	if d.closesDuplicate {
@@ -144,7 +160,12 @@ func (d *Decision) verb() string {
 
 // String says who decided what, when and why.
 func (d *Decision) String() string {
-	text := d.verb() + " by " + Line(d.By, 100) + ", " + d.At.Format("2 January 15:04 UTC")
+	by := Line(d.By, 100)
+	if d.Verdict == history.Stop && d.By == history.ByProgram {
+		by = "the program"
+	}
+
+	text := d.verb() + " by " + by + ", " + d.At.Format("2 January 15:04 UTC")
 	if d.Why == "" {
 		return text
 	}

@@ -81,7 +81,7 @@ func isByProgram(r *store.Record) bool {
 		return decisionOf(r) == nil
 	case store.HoldUnknown:
 		var hold history.Hold
-		return history.Decode(r.Detail, &hold) == nil && hold.Reason != receipt.ReasonRestored && decisionOf(r) == nil
+		return history.Decode(r.Detail, &hold) == nil && hold.Reason != receipt.ReasonRestored && hold.By == ""
 	}
 	return false
 }

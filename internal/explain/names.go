@@ -3,6 +3,7 @@ package explain
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/ids"
@@ -46,9 +47,8 @@ func ReadNames(ctx context.Context, log store.WorkerStore, names ...string) ([]N
 // Points returns what a verdict on the name applies to.
 //
 // A hold ID names its own point. Any other name means the job as it is now. But if an operator has
-// already resolved a hold under that name, Points returns that decision instead, because a command
-// that runs twice would otherwise decide a hold that nobody has seen. Cancellations count too for a
-// job that is to be canceled, since it may have recorded a refund in the meantime.
+// already decided something under that name, Points may return that decision instead, because a
+// command that runs twice would otherwise decide a request that nobody has seen.
 func (n Name) Points(verdict string) ([]Point, *Decision) {
 	t := n.Job
 	switch {
@@ -70,13 +70,29 @@ func (n Name) Points(verdict string) ([]Point, *Decision) {
 		return []Point{t.Current(t.Subject().ID)}, nil
 	}
 
-	earlier := t.lastDecision(func(d *Decision) bool {
-		return (n.Action == "" || d.Action == n.Action) && (d.endsHold || (d.Verdict == Cancel && verdict == Cancel))
-	})
-	if earlier != nil && verdict != CheckNow {
+	if earlier := t.lastDecision(func(d *Decision) bool { return n.isUsedBy(d, verdict) }); earlier != nil {
 		return nil, earlier
 	}
 	return points, nil
+}
+
+// isUsedBy reports whether an earlier decision keeps the name from being used for a verdict.
+func (n Name) isUsedBy(d *Decision, verdict string) bool {
+	t := n.Job
+	switch {
+	case verdict == CheckNow, n.Action != "" && d.Action != n.Action:
+		return false
+	case verdict == Cancel:
+		// The job may have recorded a refund since, or a retry may have undone the stop. A command
+		// that was only interrupted can be repeated.
+		return (d.endsHold || d.Is(Cancel)) && slices.ContainsFunc(t.Records[t.PointAt(d.ID).Events-1:], func(r store.Record) bool {
+			isNews := r.Type == store.ActionRequested || (r.EventID == d.ID && d.Verdict == history.Retry)
+			return isNews && t.CancelVerdict(t.Job.Action(r.ActionID)) != ""
+		})
+	case verdict != history.Retry && IsStopped(t.Job.Action(d.Action)):
+		return false // A stop leaves the outcome to be decided. Only undoing it takes the hold's ID.
+	}
+	return d.endsHold
 }
 
 // means reports whether a name other than a hold ID stands for an action.

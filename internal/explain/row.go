@@ -59,7 +59,7 @@ func RowOf(t *Timeline, hide bool) Row {
 	if failure := t.Failure(); failure != "" && failure != noFailure {
 		row.Failure = failure
 		if !hide {
-			row.Message = shortMessage(&t.Subject().Hold, failure)
+			row.Message = shortMessage(t.Subject(), failure)
 		} else {
 			row.Message = ownWords(&t.Subject().Hold)
 		}
@@ -84,11 +84,12 @@ func ownWords(h *history.Hold) string {
 	return ""
 }
 
-// shortMessage returns a hold's message as it is shown next to its failure.
-func shortMessage(h *history.Hold, failure string) string {
+// shortMessage returns the message of an action's hold as it is shown next to its failure.
+func shortMessage(a *history.Action, failure string) string {
 	const maxLength = 100
+	h := &a.Hold
 	switch {
-	case h.Message == "":
+	case messageOf(a) == "":
 		return ""
 	case h.From != "": // A lookup's status must not be mistaken for that of the request.
 		return Line(h.From+": "+h.Message, maxLength)

@@ -15,6 +15,8 @@ import (
 // A decision names the point in the log that its author saw. It lands only if, since then, nobody
 // has decided that action and nothing more can have taken effect. The answer is read from the log,
 // so it is the same for a double click, a command from the shell's history, and a lost response.
+//
+// A cancellation also lands on a request that was sent in the meantime, and then stops it.
 
 // Point is what the author of a decision saw: an action, after the first events of its job.
 type Point struct {
@@ -75,12 +77,13 @@ const (
 	Changed                  // the request has ended, or more may have taken effect
 	Busy                     // a worker is retrying the request, so the rule has to wait for the result
 	Impossible               // the request doesn't allow the verdict
+	WasStopped               // the request was stopped before the author looked, and stays so
 )
 
 // Answer is the log's answer to a ruling.
 type Answer struct {
 	Result   Result
-	Decision *Decision // for Yours and Theirs
+	Decision *Decision // for Yours, Theirs and WasStopped, and for a withdrawal that is Saved
 
 	hold   string // the ID of the action's current hold, for Lands
 	change string // a phrase, for Changed
@@ -97,11 +100,16 @@ func (t *Timeline) Judge(p Point, r Ruling) Answer {
 
 	then := t.upTo(p.Events)
 	for _, d := range t.decided[len(then.decided):] {
-		if d.Action == p.Action {
+		// Whoever repeats a cancellation must not be told that it is saved, if a retry has undone it.
+		isUndone := d.Verdict == history.Stop && t.Job.Action(d.Action).Stop == nil
+		if d.Action == p.Action && !isUndone {
 			return r.meets(d)
 		}
 	}
 
+	if stop := then.StopOf(then.Job.Action(p.Action)); stop != nil && r.Verdict == Cancel {
+		return Answer{Result: WasStopped, Decision: stop}
+	}
 	if !then.allows(p.Action, r.Verdict) {
 		// Whoever withdraws something again should learn who has done it.
 		if d := then.lastDecision(func(d *Decision) bool { return d.Action == p.Action }); d != nil && r.Withdraws() && d.Verdict == r.Verdict {
@@ -113,7 +121,7 @@ func (t *Timeline) Judge(p Point, r Ruling) Answer {
 		return Answer{Result: Impossible}
 	}
 
-	if change := t.changeSince(then, p.Action); change != "" {
+	if change := t.changeSince(then, p.Action, r); change != "" {
 		return Answer{Result: Changed, change: change}
 	}
 	switch a := t.Job.Action(p.Action); {
@@ -130,7 +138,7 @@ func (t *Timeline) Judge(p Point, r Ruling) Answer {
 
 // meets returns the answer to a ruling that comes after a decision.
 func (r Ruling) meets(d *Decision) Answer {
-	if d.By == r.By && d.Verdict == r.Verdict {
+	if d.By == r.By && d.Is(r.Verdict) {
 		return Answer{Result: Yours, Decision: d}
 	}
 	return Answer{Result: Theirs, Decision: d}
@@ -144,8 +152,8 @@ func (t *Timeline) allows(action, verdict string) bool {
 		return action == "" && t.Job.Open() == nil && !t.Job.Finished
 	case a == nil:
 		return false
-	case verdict == Cancel: // A request that a worker has claimed may yet be turned away.
-		return a.Status.Open() && a.Sent == 0 && a.Accepted == "" && !a.Disputed()
+	case verdict == Cancel:
+		return t.CancelVerdict(a) != ""
 	case t.Job.HeldBy(a.HoldID) != a:
 		return false
 	case verdict == CheckNow:
@@ -155,8 +163,8 @@ func (t *Timeline) allows(action, verdict string) bool {
 }
 
 // changeSince returns a phrase that says what makes an earlier view of an action, or of the job,
-// out of date. It is empty if nothing does.
-func (t *Timeline) changeSince(then *Timeline, action string) string {
+// out of date for a ruling. It is empty if nothing does.
+func (t *Timeline) changeSince(then *Timeline, action string, r Ruling) string {
 	if action == "" {
 		if t.Job.Finished || len(t.Job.Actions) > len(then.Job.Actions) {
 			return "the job is now " + strings.ToLower(string(t.JobState())) + ", and has " + Requests(len(t.Job.Actions))
@@ -171,7 +179,7 @@ func (t *Timeline) changeSince(then *Timeline, action string) string {
 		return "the service has reported something new"
 	case a.CurrentHold() == nil && a.Status != history.Requested && a.Status != old.Status:
 		return "it is now " + strings.ToLower(string(StateOf(a)))
-	case a.Sent > old.Sent && (old.Sent == 0 || !t.isOneEffect(a)):
+	case !r.Withdraws() && a.Sent > old.Sent && (old.Sent == 0 || !t.isOneEffect(a)):
 		return "it was sent again, and may have arrived"
 	}
 	return ""
@@ -195,6 +203,8 @@ func (a Answer) Explain(r Ruling) string {
 		return "This decision was already saved. " + a.Decision.Named() + "."
 	case Theirs:
 		return "Another decision was saved first. " + a.Decision.Named() + "."
+	case WasStopped:
+		return "The request was already stopped. " + a.Decision.Named() + "."
 	case Changed:
 		return "The request has changed since you saw it: " + a.change + "."
 	case Busy:

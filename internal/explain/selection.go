@@ -9,6 +9,7 @@ import (
 
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/ids"
+	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
 )
 
@@ -17,13 +18,17 @@ type Selection struct {
 	Ruling
 	Answers // for the requests on which the ruling doesn't land
 
-	Warnings map[string]int // number of requests, by what could go wrong with them; see [WarningOf]
-	Mix      Mix            // the failures of the requests on which it lands
-	Later    Later          // what waits behind those
-	Newer    int            // requests that could be canceled, but didn't match when the operator looked
+	Stops   int          // requests on which a cancellation lands, but that may have arrived
+	Claimed int          // requests whose cancellation has to wait for a worker, or for its lease
+	Risks   map[Risk]int // number of requests, by what could go wrong with them
+	Mix     Mix          // the failures of the requests on which it lands
+	Later   Later        // what waits behind those
+	Newer   int          // requests that could be canceled, but didn't match when the operator looked
 
 	ready []selected // those of a job are adjacent, and in order
 	has   map[string]bool
+
+	keepsStops bool // a retry leaves stopped requests out
 }
 
 // selected is a request on which a ruling lands. It is kept small, because a selection can contain
@@ -33,6 +38,7 @@ type selected struct {
 	result Result // Lands or Busy
 	hold   string
 	latest int32 // the number of the job's events when it was read
+	waits  bool  // see Selection.Claimed
 }
 
 // Later counts the open requests that follow the selected ones in their jobs.
@@ -52,12 +58,12 @@ func (s *Selection) Example() string { return s.ready[0].Action }
 func (s *Selection) Add(t *Timeline, points ...Point) (answers []Answer) {
 	if s.has == nil {
 		s.has = map[string]bool{}
-		s.Warnings = map[string]int{}
+		s.Risks = map[Risk]int{}
 	}
 
 	var first *history.Action
 	for _, p := range points {
-		answer := t.Judge(p, s.Ruling)
+		answer := s.judge(t, p)
 		answers = append(answers, answer)
 		if p.Action != "" && s.has[p.Action] {
 			continue
@@ -71,7 +77,11 @@ func (s *Selection) Add(t *Timeline, points ...Point) (answers []Answer) {
 			continue
 		}
 
-		s.ready = append(s.ready, selected{p, answer.Result, strings.Clone(answer.hold), t.Job.Events})
+		waits := s.Verdict == Cancel && t.isClaimed()
+		if waits {
+			s.Claimed++
+		}
+		s.ready = append(s.ready, selected{p, answer.Result, strings.Clone(answer.hold), t.Job.Events, waits})
 		if a := t.Job.Action(p.Action); a != nil {
 			s.describe(t, p, answer)
 			if first == nil {
@@ -86,9 +96,28 @@ func (s *Selection) Add(t *Timeline, points ...Point) (answers []Answer) {
 	return answers
 }
 
+// judge applies the rule, and keeps a retry from undoing a stop that the operator didn't ask for.
+func (s *Selection) judge(t *Timeline, p Point) Answer {
+	answer := t.Judge(p, s.Ruling)
+	if s.keepsStops && answer.Result == Lands {
+		if stop := t.StopOf(t.Job.Action(p.Action)); stop != nil {
+			return Answer{Result: WasStopped, Decision: stop}
+		}
+	}
+	return answer
+}
+
+// isClaimed reports whether a worker may be sending one of the job's requests.
+func (t *Timeline) isClaimed() bool {
+	return !t.Job.Idle() && t.Now.Sub(time.UnixMilli(t.Job.LastMS)) < t.Job.Claim.Lease()
+}
+
 // describe adds what the operator should know about a request before the ruling lands on it.
 func (s *Selection) describe(t *Timeline, p Point, answer Answer) {
 	if s.Verdict == Cancel {
+		if t.CancelVerdict(t.Job.Action(p.Action)) == history.Stop {
+			s.Stops++
+		}
 		return
 	}
 	if answer.Result == Busy { // It has no hold at the moment.
@@ -97,8 +126,10 @@ func (s *Selection) describe(t *Timeline, p Point, answer Answer) {
 
 	t = t.For(t.Job.Action(p.Action))
 	s.Mix.add(t.Failure(), t.ID)
-	if warning := WarningOf(t, s.Verdict); warning != "" {
-		s.Warnings[warning]++
+	if s.Verdict == history.Retry || !t.Subject().MayHaveArrived() { // Making a Case is slow.
+		for _, risk := range CaseOf(t).Risks(s.Verdict) {
+			s.Risks[risk]++
+		}
 	}
 }
 
@@ -118,11 +149,19 @@ func (s *Selection) Lands(action string) bool {
 	return slices.ContainsFunc(s.ready, func(r selected) bool { return r.Action == action })
 }
 
-// SelectMarks selects the requests that a form names by their [Timeline.Mark]. If seen is set, the
+// KeepsStops reports whether a retry of the query's requests leaves out those that are stopped. One
+// after an outage must not send them, so only a query that asks for them does.
+func (q Query) KeepsStops() bool { return q.Reason != string(receipt.ReasonCanceled) }
+
+func (q Query) newSelection(r Ruling) *Selection {
+	return &Selection{Ruling: r, keepsStops: r.Verdict == history.Retry && q.KeepsStops()}
+}
+
+// SelectMarks selects the rows that a form names by their [Timeline.Mark]. If q.Seen is set, the
 // operator has chosen the verdict at that time, and so must also have seen the requests by then.
 //
 // It fails if a job can't be read, because that says nothing about its requests.
-func SelectMarks(ctx context.Context, log store.WorkerStore, r Ruling, marks []string, seen time.Time) (*Selection, error) {
+func (q Query) SelectMarks(ctx context.Context, log store.WorkerStore, r Ruling, marks []string) (*Selection, error) {
 	var jobs []string
 	byJob := map[string][]string{}
 	for _, mark := range marks {
@@ -138,19 +177,22 @@ func SelectMarks(ctx context.Context, log store.WorkerStore, r Ruling, marks []s
 		return nil, err
 	}
 
-	s := &Selection{Ruling: r}
+	s := q.newSelection(r)
 	for _, t := range timelines {
 		var points []Point
 		for _, mark := range byJob[t.ID] {
 			p := t.PointAt(mark)
-			isNewer := t.eventsAt(seen) < p.Events
-			p.Events = min(p.Events, t.eventsAt(seen))
+			isNewer := t.eventsAt(q.Seen) < p.Events
+			p.Events = min(p.Events, t.eventsAt(q.Seen))
 			if isNewer && !t.upTo(p.Events).allows(p.Action, r.Verdict) {
 				s.Changed++
 			} else {
 				points = append(points, p)
 			}
 		}
+
+		// A list that is sorted by amount has a job's requests in any order.
+		slices.SortStableFunc(points, func(a, b Point) int { return t.Job.ActionsFrom(b.Action) - t.Job.ActionsFrom(a.Action) })
 		s.Add(t, points...)
 	}
 	return s, nil
@@ -159,7 +201,7 @@ func SelectMarks(ctx context.Context, log store.WorkerStore, r Ruling, marks []s
 // Select selects the requests that matched the query at q.Seen. expected is how many the operator
 // saw, or zero for a dry run.
 func (q Query) Select(ctx context.Context, log store.WorkerStore, r Ruling, expected int) (*Selection, error) {
-	s := &Selection{Ruling: r}
+	s := q.newSelection(r)
 	visited := map[string]bool{} // A job that moves on to its next action is listed again.
 	visit := func(t *Timeline) error {
 		if !visited[t.ID] {

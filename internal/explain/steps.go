@@ -35,6 +35,7 @@ type Step struct {
 func StepsOf(t *Timeline) []Step {
 	n := narrator{job: history.Job{ID: t.ID}, now: t.Now, hide: t.HideMessages, named: len(t.Job.Actions) > 1}
 	for i := range t.Records {
+		n.previous = n.record
 		n.record = &t.Records[i]
 		err := n.apply()
 		if errors.Is(err, history.ErrUnsupported) {
@@ -53,12 +54,13 @@ func StepsOf(t *Timeline) []Step {
 type narrator struct {
 	job    history.Job
 	now    time.Time
-	hide   bool          // whether to omit the messages of services
-	named  bool          // whether to name the action of each step
-	record *store.Record // the current event
-	worker string        // the process of the latest steps
-	found  string        // the action whose receipt a lookup has just found
+	hide   bool   // whether to omit the messages of services
+	named  bool   // whether to name the action of each step
+	worker string // the process of the latest steps
+	found  string // the action whose receipt a lookup has just found
 	steps  []Step
+
+	record, previous *store.Record // the current event, and the one before it
 }
 
 func (n *narrator) add(s Step) {
@@ -79,6 +81,7 @@ func (n *narrator) apply() error {
 	callBefore := n.job.Call
 	subject := n.job.Action(n.record.ActionID)
 	wasDuplicate := subject != nil && subject.Contradiction != nil && !subject.Disputed()
+	wasStopped := IsStopped(subject)
 
 	if err := n.job.Apply(n.record); err != nil {
 		return err
@@ -119,6 +122,9 @@ func (n *narrator) apply() error {
 			n.contradicted(a)
 			break
 		}
+		if n.heldAroundStop(a) {
+			break
+		}
 		text, _ := describeHold(a.Hold.Reason, a.Target(), false)
 		if mayHaveSent && a.Hold.Reason != receipt.ReasonRestored {
 			text = "Sent the request. " + text
@@ -129,7 +135,7 @@ func (n *narrator) apply() error {
 		}
 		n.add(Step{Text: strings.TrimSpace(text + " " + evidenceOf(a, n.hide)), State: OnHold, Response: response})
 	case store.HoldResolved:
-		n.resolved(a, wasDuplicate)
+		n.resolved(a, wasDuplicate, wasStopped)
 	case store.Completed:
 		n.completed()
 	case history.Erased:
@@ -235,6 +241,8 @@ func (n *narrator) rejected(a *history.Action) {
 	h := a.Hold
 	text := withService(cmp.Or(rejections[h.Reason].text, rejections[receipt.ReasonRejected].text), a.Target())
 	switch {
+	case h.Reason == receipt.ReasonCanceled && a.Stop != nil:
+		text = withService(disprovedStop, a.Target())
 	case h.Reason == receipt.ReasonCanceled:
 		text = cmp.Or(Line(h.By, 100), "The program") + " canceled it"
 		if h.Message == "" {
@@ -251,7 +259,7 @@ func (n *narrator) rejected(a *history.Action) {
 	n.add(Step{Text: strings.TrimSpace(text), State: StateOf(a), Reference: Line(h.Reference, 100), Response: response})
 }
 
-func (n *narrator) resolved(a *history.Action, wasDuplicate bool) {
+func (n *narrator) resolved(a *history.Action, wasDuplicate, wasStopped bool) {
 	var r history.Resolution
 	_ = history.Decode(n.record.Detail, &r) // validated when the event was applied
 	service := ServiceName(a.Target())
@@ -262,6 +270,10 @@ func (n *narrator) resolved(a *history.Action, wasDuplicate bool) {
 	switch {
 	case wasDuplicate:
 		n.add(Step{Text: who + " closed the hold" + why, State: Done})
+	case r.Decision == history.Stop && r.By == history.ByProgram:
+		n.add(Step{Text: "The program stopped it" + why, State: OnHold})
+	case r.Decision == history.Stop:
+		n.add(Step{Text: who + " stopped it" + why, State: OnHold})
 	case r.By == history.ByLookup:
 		n.add(Step{Text: "A retry is safe: " + Line(r.Reason, 200) + "."})
 	case r.Decision == history.GiveUp:
@@ -272,6 +284,8 @@ func (n *narrator) resolved(a *history.Action, wasDuplicate bool) {
 		n.add(Step{Text: who + " decided that it happened" + why, State: Done, Reference: Line(r.Reference, 256), IfWrong: repair})
 	case r.Decision == history.Reject:
 		n.add(Step{Text: who + " decided that it did not happen" + why, State: Rejected, IfWrong: repair})
+	case wasStopped:
+		n.add(Step{Text: who + " undid the stop, and allowed one more request" + why, IfWrong: repair})
 	default:
 		n.add(Step{Text: who + " decided that it did not happen, and allowed one more request" + why, IfWrong: repair})
 	}
@@ -282,7 +296,7 @@ func (n *narrator) resolved(a *history.Action, wasDuplicate bool) {
 func evidenceOf(a *history.Action, hide bool) string {
 	message := ownWords(&a.Hold)
 	if !hide {
-		message = Line(a.Hold.Message, 256)
+		message = Line(messageOf(a), 256)
 	}
 
 	switch {

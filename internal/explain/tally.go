@@ -9,12 +9,16 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/store"
 )
 
 // Answers counts the answers to one ruling on many requests.
 type Answers struct {
-	Saved, Yours, Changed, Busy, Impossible int
+	Saved, Yours, Changed, Busy, Impossible, WasStopped int
+
+	// Of Saved and of Yours, these are the cancellations that have become stops.
+	savedStops, yourStops int
 
 	theirs []*Bulk
 }
@@ -26,11 +30,20 @@ type Bulk struct {
 }
 
 func (as *Answers) add(a Answer) {
+	stops := 0
+	if a.Decision != nil && a.Decision.Verdict == history.Stop {
+		stops = 1
+	}
+
 	switch a.Result {
 	case Saved:
 		as.Saved++
+		as.savedStops += stops
 	case Yours:
 		as.Yours++
+		as.yourStops += stops
+	case WasStopped:
+		as.WasStopped++
 	case Changed:
 		as.Changed++
 	case Busy:
@@ -116,14 +129,20 @@ func (s *Selection) each(ctx context.Context, progress func(int), fn func(select
 		tally.add(answer)
 	}
 
-	var jobs errgroup.Group
-	jobs.SetLimit(256) // stores commit concurrent appends together
+	// A job whose worker was killed takes as long as its lease. All of those wait at once, and they
+	// don't hold up the others, which workers are sending in the meantime.
+	var free, claimed errgroup.Group
+	free.SetLimit(256) // stores commit concurrent appends together
 	begun := 0
 	for begun < len(s.ready) && ctx.Err() == nil {
 		rest := s.ready[begun:]
 		n := slices.IndexFunc(rest, func(r selected) bool { return r.Job != rest[0].Job })
 		if n < 0 {
 			n = len(rest)
+		}
+		jobs := &free
+		if rest[0].waits {
+			jobs = &claimed
 		}
 		jobs.Go(func() error {
 			// Start with the job's last request. Ending the first would let a worker send the second.
@@ -138,7 +157,8 @@ func (s *Selection) each(ctx context.Context, progress func(int), fn func(select
 		}
 		begun += n
 	}
-	_ = jobs.Wait() // The errors are counted.
+	_ = free.Wait() // The errors are counted.
+	_ = claimed.Wait()
 
 	progress(begun)
 	tally.notBegun = len(s.ready) - begun
@@ -165,17 +185,23 @@ func (t *Tally) Complete() bool {
 	return t.Saved+t.Yours == t.selection.Ready()+t.selection.Yours
 }
 
+// IsUnfinished reports whether repeating the ruling could save more.
+func (t *Tally) IsUnfinished() bool { return t.Busy+t.notBegun+t.failed > 0 }
+
 // String returns a one-line summary.
 func (t *Tally) String() string {
 	text := cmp.Or(map[string]string{
 		CheckNow: Count(t.Saved, "check", "checks") + " requested",
-		Cancel:   Requests(t.Saved) + " canceled",
+		Cancel:   Requests(t.Saved-t.savedStops) + " canceled",
 	}[t.selection.Verdict], Count(t.Saved, "decision", "decisions")+" saved")
 
+	if t.savedStops > 0 {
+		text += ", " + Number(t.savedStops) + " stopped"
+	}
 	if t.Yours > 0 {
 		text += ", " + Number(t.Yours) + " already saved"
 	}
-	if n := t.Theirs() + t.Changed + t.Missing + t.Busy + t.Impossible + t.notBegun; n > 0 {
+	if n := t.Theirs() + t.Changed + t.Missing + t.Busy + t.Impossible + t.WasStopped + t.notBegun; n > 0 {
 		text += ", " + Number(n) + " skipped"
 	}
 	if t.failed > 0 {
@@ -184,20 +210,47 @@ func (t *Tally) String() string {
 	return text
 }
 
+// leftOut explains the requests that had matched, but to which a verdict didn't apply.
+func (as *Answers) leftOut(verdict string) (notes []string) {
+	switch {
+	case as.Impossible == 0:
+	case verdict == CheckNow:
+		notes = append(notes, Count(as.Impossible, "request needs", "requests need")+" a decision, because a worker can't find out what happened. Confirm or reject them instead.")
+	case verdict == Cancel:
+		notes = append(notes, "It is too late for "+Requests(as.Impossible)+", which the service has accepted or performed.")
+	default:
+		notes = append(notes, "This decision is not possible for "+Requests(as.Impossible)+". They stay on hold; review them one at a time to see what is possible.")
+	}
+
+	switch {
+	case as.WasStopped == 0:
+	case verdict == Cancel:
+		notes = append(notes, Count(as.WasStopped, "request was", "requests were")+" stopped earlier.")
+	default:
+		notes = append(notes, Count(as.WasStopped, "stopped request is", "stopped requests are")+" left out. To undo a stop, retry that hold by itself, or filter by the reason canceled.")
+	}
+	return notes
+}
+
+// LeftOut returns a sentence for each reason why the ruling doesn't apply to some of the matches.
+func (s *Selection) LeftOut() []string { return s.leftOut(s.Verdict) }
+
+// Delay returns a sentence that says what applying the ruling has to wait for, or "".
+func (s *Selection) Delay() string {
+	if s.Claimed == 0 {
+		return ""
+	}
+	return "Waiting for the workers that are busy with " + Requests(s.Claimed) + ". If one was killed, that takes about a minute."
+}
+
 // Notes explains why any requests were left unchanged, and what happens next.
 func (t *Tally) Notes() []string {
 	s := t.selection
-	notes := t.Explain(t.Missing)
-	switch {
-	case t.Impossible == 0:
-	case s.Verdict == CheckNow:
-		notes = append(notes, Count(t.Impossible, "request needs", "requests need")+" a decision, because a worker can't find out what happened. Confirm or reject them instead.")
-	case s.Verdict == Cancel:
-		notes = append(notes, "It is too late for "+Requests(t.Impossible)+", which may have reached the service.")
-	default:
-		notes = append(notes, "This decision is not possible for "+Requests(t.Impossible)+". They stay on hold; review them one at a time to see what is possible.")
+	notes := append(t.Explain(t.Missing), t.leftOut(s.Verdict)...)
+	if n := t.savedStops + t.yourStops; n > 0 {
+		notes = append(notes, Count(n, "stopped request", "stopped requests")+" may have reached the service, but won't be sent again. "+
+			"Each stays on hold until a lookup or an operator finds out whether it took effect.")
 	}
-
 	if t.failed > 0 {
 		notes = append(notes, "Some of the failed ones may have been saved anyway. Repeating the decision is safe, and tells you which. The error was: "+Line(t.err.Error(), 300)+".")
 	}

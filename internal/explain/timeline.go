@@ -11,7 +11,6 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/decide"
 	"github.com/intentlog/intentlog/internal/history"
@@ -270,28 +269,6 @@ func RequestOf(a *history.Action) history.Request {
 	return req
 }
 
-// Cancelable returns the open actions that can be canceled, because none of their requests can have
-// reached the service.
-func (t *Timeline) Cancelable() (actions []*history.Action) {
-	for i := range t.Job.Actions {
-		if a := &t.Job.Actions[i]; t.isCancelable(a) {
-			actions = append(actions, a)
-		}
-	}
-	return actions
-}
-
-// CanCancel reports whether the timeline is the row of an action that is [Timeline.Cancelable].
-func (t *Timeline) CanCancel() bool { return t.subject != nil && t.isCancelable(t.subject) }
-
-func (t *Timeline) isCancelable(a *history.Action) bool {
-	step, err := decide.Cancel(decide.Facts{Action: a}, intentlog.Cancellation{})
-	return err == nil && step.Verb == decide.Reject && t.Err == nil
-}
-
-// CancelEffect says what happens when an operator cancels an action.
-const CancelEffect = "The request hasn't reached the service, and won't be sent."
-
 // GiveUpEffect says what happens when an operator gives up a job.
 const GiveUpEffect = "Its code won't run again, and the job can be deleted. Anything it has already done stays in effect."
 
@@ -317,6 +294,9 @@ func (t *Timeline) Summary() string {
 	case Pending:
 		return withService("# has accepted the request and will report the result later. It won't be sent again, and needs no decision.", a.Target())
 	case Canceled, Expired:
+		if a.Stop != nil {
+			return withService(disprovedStop, a.Target())
+		}
 		return withService(rejections[a.Hold.Reason].text, a.Target())
 	case Refused:
 		return withService(rejections[receipt.ReasonRejected].text, a.Target())
@@ -363,7 +343,7 @@ func (t *Timeline) Schedule() (fields []Field) {
 
 	mayBeSent := a.Status.Open() && a.Accepted == ""
 	switch f := t.facts(a); {
-	case StateOf(a) == Expired, mayBeSent && f.Expired():
+	case StateOf(a) == Expired, mayBeSent && f.IsPastExpires():
 		add("Expired", f.Expires)
 	case mayBeSent:
 		add("Expires", f.Expires)

@@ -63,7 +63,7 @@ func TestPendingSchedule(t *testing.T) {
 		timeline := recovered(t, w)
 		require.Equal(t, explain.Pending, timeline.State())
 		require.Nil(t, explain.CaseOf(timeline))
-		require.Empty(t, timeline.Cancelable())
+		require.Empty(t, timeline.CancelVerdict(timeline.Subject()))
 		require.Equal(t, "Reference: po_1; Pending since: 00:00 UTC; Next check: 04:00 UTC; Overdue: 3 January, 00:00 UTC", explain.JoinFields(timeline.Schedule()))
 
 		time.Sleep(2 * time.Hour) // No worker is running.

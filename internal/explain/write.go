@@ -17,7 +17,7 @@ import (
 type Writer struct {
 	Log     store.WorkerStore
 	Resolve func(ctx context.Context, r history.Resolution) error
-	Cancel  func(ctx context.Context, job, name, by, why string) error
+	Cancel  func(ctx context.Context, job, name string, c intentlog.Cancellation) error
 	GiveUp  func(ctx context.Context, job, by, why string) error
 }
 
@@ -25,8 +25,8 @@ type Writer struct {
 // request. Once ctx has ended, it no longer waits for workers.
 func NewWriter(ctx context.Context, log store.WorkerStore) Writer {
 	e := engine.New(log, engine.Options{Lifetime: engine.Lifetime{Open: ctx}})
-	return Writer{Log: log, Resolve: e.Resolve, GiveUp: e.GiveUp, Cancel: func(ctx context.Context, job, name, by, why string) error {
-		_, err := e.Cancel(ctx, job, name, intentlog.Cancellation{By: by, Why: why})
+	return Writer{Log: log, Resolve: e.Resolve, GiveUp: e.GiveUp, Cancel: func(ctx context.Context, job, name string, c intentlog.Cancellation) error {
+		_, err := e.Cancel(ctx, job, name, c)
 		return err
 	}}
 }
@@ -68,10 +68,12 @@ func (w Writer) land(ctx context.Context, p Point, r Ruling, answer Answer, dead
 		isReplaced := errors.Is(err, intentlog.ErrNotHeld)
 		switch {
 		case answer.Result == Yours && wrote && !isReplaced:
-			return Answer{Result: Saved}, nil
+			return Answer{Result: Saved, Decision: answer.Decision}, nil
 		case answer.Result != Lands && answer.Result != Busy:
 		case errors.Is(err, intentlog.ErrTooLate):
 			return Answer{Result: Changed, change: "it may have reached the service"}, nil
+		case errors.Is(err, intentlog.ErrJobBusy):
+			return Answer{Result: Busy}, nil
 		case err != nil && !isReplaced:
 			return answer, err
 		case time.Now().After(deadline), answer.Result == Busy && backoff.Sleep(stop, 50*time.Millisecond) != nil:
@@ -87,7 +89,7 @@ func (w Writer) write(ctx context.Context, p Point, r Ruling, hold string) error
 		return w.GiveUp(ctx, p.Job, r.By, r.Why)
 	case Cancel:
 		_, name := ids.Split(p.Action)
-		return w.Cancel(ctx, p.Job, name, r.By, r.Why)
+		return w.Cancel(ctx, p.Job, name, intentlog.Cancellation{By: r.By, Why: r.Why, Stop: true})
 	}
 	return w.Resolve(ctx, history.Resolution{Decision: r.Verdict, By: r.By, Reason: r.Why, Reference: r.Reference, Hold: hold})
 }

@@ -15,6 +15,7 @@ import (
 type workView struct {
 	frame
 	Of       int
+	Delay    string
 	Progress iter.Seq[progress] // does the work, and then sets the fields below
 
 	Tally   *explain.Tally
@@ -46,7 +47,7 @@ func (srv *server) applyToList(w http.ResponseWriter, r *http.Request, f form) e
 		return srv.list(w, r, f)
 	}
 
-	v := &workView{frame: srv.frame(r, "", "Working on it"), Of: s.Ready()}
+	v := &workView{frame: srv.frame(r, "", "Working on it"), Of: s.Ready(), Delay: s.Delay()}
 	v.Progress = srv.withProgress(w, func(report func(progress)) {
 		ctx := context.WithoutCancel(r.Context()) // Finish even if the browser disconnects.
 		done := func(n int) { report(progress{N: n}) }
@@ -80,7 +81,7 @@ func (srv *server) selectFromList(r *http.Request, f form) (q explain.Query, s *
 	if f.Scope == scopeAll {
 		s, err = q.Select(r.Context(), srv.log, f.ruling(), expected)
 	} else {
-		s, err = explain.SelectMarks(r.Context(), srv.log, f.ruling(), f.Holds, q.Seen)
+		s, err = q.SelectMarks(r.Context(), srv.log, f.ruling(), f.Holds)
 	}
 	return q, s, err
 }

@@ -41,6 +41,14 @@ func formOf(page string, more ...string) url.Values {
 	return form
 }
 
+// marksOf returns the values of a list's checkboxes.
+func marksOf(page string) (marks []string) {
+	for _, box := range regexp.MustCompile(`type="checkbox" name="hold" value="([^"]+)"`).FindAllStringSubmatch(page, -1) {
+		marks = append(marks, box[1])
+	}
+	return marks
+}
+
 // losing returns a worker whose services lose every response, and a function that makes a hold.
 func losing(t *testing.T) (*worker.Worker, func(target, job, name string)) {
 	lose := func(context.Context, receipt.Request) (*receipt.Receipt, error) { return nil, io.ErrUnexpectedEOF }
@@ -195,13 +203,12 @@ func TestCancel(t *testing.T) {
 			require.NoError(t, w.Enqueue(t.Context(), job, name, intent.POST("bank", "/", nil)))
 		}
 		_, page := ask(t, source, "/job?id="+job, nil)
-		require.NotContains(t, page, `value="cancel/sent"`)
 		require.Contains(t, page, `value="cancel/unwanted"`)
 		for _, c := range []struct {
 			decision, why string
 			want          int
 		}{
-			{"cancel/sent", "forged", http.StatusConflict},
+			{"cancel/unknown", "forged", http.StatusConflict},
 			{"cancel/unwanted", " ", http.StatusUnprocessableEntity},
 			{"cancel/unwanted", strings.Repeat("x", 257), http.StatusUnprocessableEntity},
 			{"cancel/unwanted", "the customer\r\nhas left", http.StatusSeeOther},
@@ -217,9 +224,9 @@ func TestCancel(t *testing.T) {
 		require.Contains(t, page, "ada canceled it: “the customer has left”")
 		require.Contains(t, page, `value="cancel/late"`)
 		hold("bank", job, "late") // while the operator types
-		status, page := ask(t, source, "/decide", formOf(page, "decision", "cancel/late"))
-		require.Equal(t, http.StatusConflict, status)
-		require.Contains(t, page, "it was sent again, and may have arrived")
+		ask(t, source, "/decide", formOf(page, "decision", "cancel/late"))
+		_, page = ask(t, source, "/job?id="+job, nil)
+		require.Contains(t, page, "ada stopped it")
 	}
 	_, page := ask(t, w, "/find?where=canceled", nil)
 	require.Contains(t, page, "2 requests found")

@@ -35,7 +35,7 @@ type form struct {
 	mix    string // how many holds have each failure
 
 	Field, Error string             // which field is wrong, and how
-	Warnings     []string           // for the decision, including those of requests on other pages
+	Risks        []explain.Risk     // for the decision, including those of requests on other pages
 	Mix          explain.Mix        // failures of the holds that a bulk decision would apply to
 	Notice       string             // result of a check, or of a repeated decision
 	status       int                // HTTP status of the response; zero means 200
@@ -167,7 +167,9 @@ func (f form) expected() int {
 }
 
 // missing returns how many of those aren't in a selection. It is negative if that has more.
-func (f form) missing(s *explain.Selection) int { return s.Unaccounted(f.expected() - s.Impossible) }
+func (f form) missing(s *explain.Selection) int {
+	return s.Unaccounted(f.expected() - s.Impossible - s.WasStopped)
+}
 
 // validateScope checks the choice of requests in a list. To confirm a bulk decision, the operator
 // must also have typed their number.
@@ -203,7 +205,7 @@ func (f *form) checkSelection(s *explain.Selection) bool {
 	}
 
 	f.checkWarnings(s)
-	if s.Mix.IsMixed() && !f.outdated && (f.Error == "" || f.Warnings != nil) {
+	if s.Mix.IsMixed() && !f.outdated && (f.Error == "" || f.Risks != nil) {
 		f.Mix = s.Mix
 		if f.mix != s.Mix.String() {
 			f.invalid("scope", "The requests failed in different ways. Choose one failure below, or save again if the decision is right for all of them.")
@@ -220,15 +222,11 @@ func (f *form) checkWarnings(s *explain.Selection) {
 		return // A warning counts as seen once it is on the page, so it must not appear unannounced.
 	}
 
-	f.Warnings = slices.Collect(maps.Keys(s.Warnings))
-	unseen := 0
-	for warning, n := range s.Warnings {
-		if !strings.Contains(f.warned, warning) {
-			unseen += n
+	f.Risks = explain.SortRisks(slices.Collect(maps.Keys(s.Risks)))
+	for _, risk := range f.Risks {
+		if !strings.Contains(f.warned, risk.Text) {
+			f.invalid("decision", risk.Lead(s.Risks[risk])+" Read the new warning, then save again.")
 		}
-	}
-	if unseen > 0 {
-		f.invalid("decision", explain.WarningLead(f.Decision, unseen)+" Read the new warning, then save again.")
 	}
 }
 

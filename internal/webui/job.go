@@ -58,6 +58,8 @@ func savedNotice(t *explain.Timeline, d *explain.Decision, user string) string {
 	switch {
 	case t.State() != explain.OnHold:
 		return notice
+	case d.Verdict == history.Stop:
+		return notice + " " + explain.StopEffect
 	case t.Subject().ID == d.Action:
 		return notice + " The request is on hold again."
 	}
@@ -110,14 +112,7 @@ func newJobView(fr frame, t *explain.Timeline, f form, hide bool) *jobView {
 	}
 	v.Title = cmp.Or(v.Heading, v.Title)
 
-	for _, a := range t.Cancelable() {
-		_, name := ids.Split(a.ID)
-		choice := explain.Choice{Value: cancelPrefix + name, Label: "Cancel it", Button: "Cancel the request", Effect: explain.CancelEffect + " The job continues."}
-		if a != t.Subject() {
-			choice.Label = "Cancel the later request “" + name + "”"
-		}
-		v.Choices = append(v.Choices, choice)
-	}
+	v.Choices = append(v.Choices, cancelChoices(t)...)
 	if t.CanGiveUp() {
 		v.Choices = append(v.Choices, explain.Choice{Value: explain.GiveUp, Label: "Give up the job", Button: "Give up the job", Effect: explain.GiveUpEffect})
 	}
@@ -146,6 +141,30 @@ func newJobView(fr frame, t *explain.Timeline, f form, hide bool) *jobView {
 		v.Steps = append(v.Steps, s)
 	}
 	return v
+}
+
+// cancelChoices returns a choice for each of the job's requests that can be canceled or stopped.
+func cancelChoices(t *explain.Timeline) (choices []explain.Choice) {
+	for i := range t.Job.Actions {
+		a := &t.Job.Actions[i]
+		verb := "Cancel"
+		effect := explain.CancelEffect + " The job continues."
+		switch t.CancelVerdict(a) {
+		case "":
+			continue
+		case history.Stop:
+			verb = "Stop"
+			effect = explain.StopEffect
+		}
+
+		_, name := ids.Split(a.ID)
+		choice := explain.Choice{Value: cancelPrefix + name, Label: verb + " it", Button: verb + " the request", Effect: effect}
+		if a != t.Subject() {
+			choice.Label = verb + " the later request “" + name + "”"
+		}
+		choices = append(choices, choice)
+	}
+	return choices
 }
 
 // stillOffers reports whether the page's form is still about the request for which f was submitted.

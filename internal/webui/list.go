@@ -6,7 +6,6 @@ import (
 	"maps"
 	"net/http"
 	"net/url"
-	"slices"
 	"strings"
 
 	"github.com/intentlog/intentlog/internal/explain"
@@ -60,6 +59,7 @@ type listView struct {
 	OfHolds           bool
 	HidePayloads      bool
 	Form              form
+	query             explain.Query
 	groups            []*explain.Group
 
 	Progress iter.Seq[progress] // if set, it reads every job, and then sets Title and the fields below
@@ -80,7 +80,7 @@ type listView struct {
 func newListView(fr frame, r *http.Request, q explain.Query, o *explain.Overview, f form) *listView {
 	v := &listView{
 		frame: fr, Query: valuesOf(q), After: r.FormValue("after"), Indexed: o.Jobs(q), Held: o.Jobs(explain.Query{}),
-		Services: o.Services(), Reasons: explain.HoldReasons(), OfHolds: q.SelectsHolds(), Form: f, groups: o.Groups(q),
+		Services: o.Services(), Reasons: explain.HoldReasons(), OfHolds: q.SelectsHolds(), Form: f, query: q, groups: o.Groups(q),
 	}
 	v.Notice = f.Notice
 	for _, name := range []string{"older", "order"} {
@@ -136,7 +136,7 @@ func (v *listView) title() string {
 func (v *listView) offerChoices(timelines []*explain.Timeline, rows []row) {
 	var sample *explain.Case
 	var canRetry, canCancel bool
-	warnings := map[string][]string{v.Form.Decision: v.Form.Warnings}
+	risks := map[string][]explain.Risk{v.Form.Decision: v.Form.Risks}
 	for i, t := range timelines {
 		v.Until = max(v.Until, t.Now.UnixMilli(), t.Job.LastMS) // The clock may have been set back.
 		c := explain.CaseOf(t)
@@ -153,11 +153,13 @@ func (v *listView) offerChoices(timelines []*explain.Timeline, rows []row) {
 		}
 
 		sample = c
-		v.InDoubt = v.InDoubt || !isCancelable
-		canRetry = canRetry || c.Allows(history.Retry)
+		v.InDoubt = v.InDoubt || c.MayHaveArrived
 		v.CanCheck = v.CanCheck || c.Allows(explain.CheckNow)
-		warnings[history.Retry] = append(warnings[history.Retry], c.Risk)
-		warnings[history.Confirm] = append(warnings[history.Confirm], explain.WarningOf(t, history.Confirm))
+		risks[history.Confirm] = append(risks[history.Confirm], c.Risks(history.Confirm)...)
+		if !c.Stopped || !v.query.KeepsStops() {
+			canRetry = canRetry || c.OffersRetry()
+			risks[history.Retry] = append(risks[history.Retry], c.Risks(history.Retry)...)
+		}
 	}
 	if v.User == "" {
 		return
@@ -171,20 +173,18 @@ func (v *listView) offerChoices(timelines []*explain.Timeline, rows []row) {
 	case sample == nil:
 	case v.Group != nil && (v.Group.Reason == receipt.ReasonContradicted || v.Group.Reason == receipt.ReasonDuplicateEffect):
 		v.Choices = sample.Choices() // Contradictions have their own choices.
-	case v.InDoubt:
-		v.Choices = explain.Choices(service, "", "", canRetry)
 	default:
-		v.Choices = []explain.Choice{explain.DoneAnotherWay(service)}
+		v.Choices = explain.Choices(service, v.InDoubt, canRetry)
 	}
 	for i, choice := range v.Choices {
-		texts := slices.Compact(slices.Sorted(slices.Values(warnings[choice.Value])))
-		v.Choices[i].Risk = strings.TrimSpace(strings.Join(texts, " "))
+		v.Choices[i].Risks = explain.SortRisks(risks[choice.Value])
 	}
 
 	if canCancel {
 		v.Choices = append(v.Choices, explain.Choice{
-			Value: explain.Cancel, Label: "Cancel those that haven't been sent", Button: "Cancel the requests",
-			Effect: "They won't be sent, and their jobs continue without them.",
+			Value: explain.Cancel, Label: "Cancel them", Button: "Cancel the requests",
+			Effect: "They won't be sent, and their jobs continue without them. " +
+				"Any that may have reached the service are stopped, and stay on hold until it is known whether they took effect.",
 		})
 	}
 }

@@ -193,7 +193,7 @@ func TestWithdrawBatch(t *testing.T) {
 		// One leaves while the form is open.
 		b.work("batch-7")
 		_, page = b.ask("/decide", formOf(page, "scope", "all", "decision", "cancel"))
-		require.Contains(t, page, "1,999 requests canceled, 1 skipped")
+		require.Contains(t, page, "1,999 requests canceled, 1 stopped")
 		_, page = b.ask(linkOf(t, page, "1 request on hold"), nil)
 		require.Contains(t, page, "batch-7")
 

@@ -43,9 +43,7 @@ func Handler(log store.WorkerStore, w *worker.Worker, opts Options) http.Handler
 // writeThrough makes the console record decisions through a worker in this process.
 func (srv *server) writeThrough(w *worker.Worker) {
 	srv.worker = w
-	srv.writer.Cancel = func(ctx context.Context, job, name, by, why string) error {
-		return w.Cancel(ctx, job, name, intentlog.Cancellation{By: by, Why: why})
-	}
+	srv.writer.Cancel = w.Cancel
 	srv.writer.GiveUp = func(ctx context.Context, job, by, why string) error {
 		return w.GiveUp(ctx, job, intentlog.Cancellation{By: by, Why: why})
 	}

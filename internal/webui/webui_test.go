@@ -196,7 +196,7 @@ func TestRejectedAfterDoubt(t *testing.T) {
 	for _, path := range []string{"/", "/list", "/job?id=j"} {
 		_, page := ask(t, w, path, nil)
 		require.Contains(t, page, "the first request may have arrived", path)
-		require.NotContains(t, page, `value="cancel/`, path)
+		require.NotContains(t, page, "Cancel it", path)
 	}
 }
 

@@ -197,7 +197,7 @@ func TestWithdrawBatch(t *testing.T) {
 	d.work(3)
 
 	d.save()
-	require.Contains(t, d.text(), "1,997 requests canceled, 3 skipped")
+	require.Contains(t, d.text(), "1,997 requests canceled, 3 stopped")
 	require.Contains(t, d.text(), "Still open with this filter: 3 requests on hold.")
 	picture(t, d.ctx, "withdrawn")
 	d.work(n)
