@@ -27,6 +27,8 @@ func nextStep(t *explain.Timeline) string {
 	switch {
 	case t.IsPauses() && t.Job.Index().State != store.Ended:
 		return "the log keeps its pauses in this job; end them with intentctl resume, which also closes the job if they have run out"
+	case t.CancelVerdict(a) == explain.Cancel && a.Status == history.Held && a.Hold.LeftSandbox:
+		return fmt.Sprintf("action %q was saved for a sandbox; use intentctl cancel %s or, to send it to the current host, intentctl retry %s", a.ID, a.ID, a.HoldID)
 	case t.CancelVerdict(a) == explain.Cancel:
 		return fmt.Sprintf("action %q hasn't reached its service; wait for it to be sent, or use intentctl cancel %s", a.ID, a.ID)
 	case t.State() == explain.OnHold:

@@ -34,6 +34,8 @@ type Case struct {
 	NoReject string // why the action can't be rejected; empty if it can
 	Safe     string // why a retry can't take effect twice
 	Risk     string // how a retry could take effect twice
+
+	mayLeaveSandbox bool
 }
 
 // CaseOf describes the hold of a job, or returns nil if the job isn't on hold. A job that can't be
@@ -63,12 +65,9 @@ func CaseOf(t *Timeline) *Case {
 	}
 	c.Reason = a.Hold.Reason
 	c.Since = time.UnixMilli(a.HeldMS)
-	c.Title, c.Next = describeHold(c.Reason, a.Target(), decide.AutoResolves(c.Reason, a.Hold.Manual))
-	if a.Hold.LeftSandbox {
-		c.LeftSandbox = true
-		c.Title = "The request was saved for a sandbox, and " + c.Service + " may be the live service by now."
-		c.Next = "If it was a trial, cancel or reject it. If the service's host was only renamed, retry it."
-	}
+	c.Title, c.Next = describeHoldOf(a)
+	c.LeftSandbox = a.Hold.LeftSandbox
+	c.mayLeaveSandbox = mayLeaveSandbox(a)
 	c.Known = []string{
 		Clock(time.UnixMilli(a.EmittedMS), t.Now) + ": The request was saved. " + c.arrival(a),
 		strings.TrimSpace(Clock(c.Since, t.Now) + ": It was put on hold. " + evidenceOf(a, t.HideMessages)),

@@ -40,11 +40,13 @@ type Decision struct {
 	// Message is what a report says in the service's words, so it counts as payload.
 	Message string
 
-	// These two are set only for a decision that was read from a [Timeline].
+	// These are set only for a decision that was read from a [Timeline].
 	endsHold bool
 	// closesDuplicate reports that the hold was about a second effect. Closing such a hold is
 	// recorded as a confirmation, although the action was already confirmed.
 	closesDuplicate bool
+	// wasUnsent reports that no request of the action can have been processed by then.
+	wasUnsent bool
 }
 
 // decisionOf returns the decision that r records, or nil unless r names an operator or is a stop.
@@ -104,6 +106,9 @@ func (t *Timeline) decisions() (all []*Decision) {
 		before := lastEvent(t.Records[:i], d.Action)
 		d.endsHold = before != nil && before.Type == store.HoldUnknown && history.Decode(before.Detail, &hold) == nil
 		d.closesDuplicate = d.Verdict == history.Confirm && hold.Reason == receipt.ReasonDuplicateEffect
+		d.wasUnsent = d.endsHold && !history.IsContradiction(hold.Reason) && !slices.ContainsFunc(t.sent, func(r sentRequest) bool {
+			return r.action == d.Action && r.end.Step < t.Records[i].Step
+		})
 		all = append(all, d)
 	}
 	return all
@@ -185,6 +190,9 @@ func (d *Decision) Named() string {
 func (d *Decision) IfWrong() string {
 	if d.closesDuplicate {
 		return ifDuplicateRemains("the service")
+	}
+	if d.wasUnsent && d.Verdict == history.Retry {
+		return ""
 	}
 	return IfWrong(d.Verdict, "the service")
 }

@@ -21,13 +21,18 @@ type Overview struct {
 	pauses    history.Pauses // those that last
 	pausesErr error          // why their job is unreadable
 	now       time.Time      // when they were read, by the log's clock
+
+	sandboxes map[string]sandboxCount // by target
 }
 
-// ReadOverview counts the open jobs. Apart from the index, it reads only the pauses, and the
-// jobs whose functions may be running.
+// ReadOverview counts the open jobs. Apart from the index, it reads only the pauses, the jobs
+// whose functions may be running, and some of those that are held as unknown_target.
 func ReadOverview(ctx context.Context, log store.WorkerStore) (*Overview, error) {
 	o, err := countJobs(ctx, log, store.Filter{})
 	if err != nil {
+		return o, err
+	}
+	if err := o.readSandboxes(ctx, log); err != nil {
 		return o, err
 	}
 	return o, o.readPauses(ctx, log)
@@ -77,7 +82,7 @@ func (o *Overview) Groups(q Query) (groups []*Group) {
 		key := keyOf(count)
 		g := byKey[key]
 		if g == nil {
-			g = &Group{groupKey: key, Oldest: count.Oldest, targets: map[string]bool{}}
+			g = &Group{groupKey: key, Oldest: count.Oldest, targets: map[string]bool{}, sandboxes: o.sandboxes}
 			byKey[key] = g
 			groups = append(groups, g)
 		}
@@ -134,6 +139,8 @@ type Group struct {
 	Jobs    int
 	Oldest  time.Time // when the oldest request was recorded
 	targets map[string]bool
+
+	sandboxes map[string]sandboxCount // of the overview
 }
 
 // Has reports whether an index entry belongs to the group.
@@ -171,10 +178,12 @@ func (g *Group) Next() string {
 }
 
 func (g *Group) describe() (title, next string) {
-	switch g.state {
-	case store.Held:
+	switch {
+	case g.Reason == receipt.ReasonUnknownTarget:
+		return g.describeUnknownTarget()
+	case g.state == store.Held:
 		return describeHold(g.Reason, g.service, g.Auto)
-	case store.Pending:
+	case g.state == store.Pending:
 		return g.Name() + " has accepted these requests and will report the results later.", "They are only put on hold if a result is overdue."
 	}
 	return "", ""

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/intentlog/intentlog/internal/decide"
+	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/receipt"
 )
 
@@ -85,6 +86,19 @@ func describeHold(reason receipt.Reason, target string, autoResolves bool) (titl
 	case decide.AutoResolves(reason, false) && !autoResolves: // The usual advice, to wait, doesn't apply.
 		w.next = "There is no way to ask # what happened. " + checkRecords
 	}
+	return w.about(target)
+}
+
+// describeHoldOf is like describeHold, for the last hold of an action.
+func describeHoldOf(a *history.Action) (title, next string) {
+	h := &a.Hold
+	if h.LeftSandbox && h.Reason == receipt.ReasonUnknownTarget {
+		return sandboxWording.about(a.Target())
+	}
+	return describeHold(h.Reason, a.Target(), decide.AutoResolves(h.Reason, h.Manual))
+}
+
+func (w wording) about(target string) (title, next string) {
 	return withService(w.title, target), withService(w.next, target)
 }
 

@@ -37,6 +37,10 @@ var (
 		Title: "The request was saved for a sandbox.", one: "request was saved for a sandbox", many: "requests were saved for a sandbox",
 		Text: "A retry goes to the target's current host, which may be the live service.",
 	}
+	riskMayLeaveSandbox = Risk{
+		Title: riskLeftSandbox.Title, one: riskLeftSandbox.one, many: riskLeftSandbox.many,
+		Text: "If the target has gone live since, a retry is put on hold once more, and only a second one sends it there.",
+	}
 )
 
 func riskOfDuplicate(text string) Risk {
@@ -59,6 +63,9 @@ func (c *Case) Risks(verdict string) (risks []Risk) {
 	}
 	if c.LeftSandbox {
 		risks = append(risks, riskLeftSandbox)
+	}
+	if c.mayLeaveSandbox {
+		risks = append(risks, riskMayLeaveSandbox)
 	}
 	if c.Risk != "" {
 		risks = append(risks, riskOfDuplicate(c.Risk))

@@ -4,8 +4,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/intentlog/intentlog/internal/decide"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/ready"
+	"github.com/intentlog/intentlog/receipt"
 )
 
 // Row is one action in a list, or a job that has no open one.
@@ -81,6 +83,9 @@ func ownWords(h *history.Hold) string {
 	if ready.IsFailure(h.Reason, h.Message) {
 		return ready.Failed
 	}
+	if h.LeftSandbox {
+		return decide.ErrLeftSandbox.Error()
+	}
 	return ""
 }
 
@@ -91,6 +96,8 @@ func shortMessage(a *history.Action, failure string) string {
 	switch {
 	case messageOf(a) == "":
 		return ""
+	case h.Reason == receipt.ReasonUnknownTarget, h.Reason == receipt.ReasonMissingCredentials: // It ends with the advice.
+		return Line(h.Message, 256)
 	case h.From != "": // A lookup's status must not be mistaken for that of the request.
 		return Line(h.From+": "+h.Message, maxLength)
 	case h.Message == "status "+failure:

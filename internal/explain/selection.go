@@ -28,6 +28,7 @@ type Selection struct {
 	ready []selected // those of a job are adjacent, and in order
 	has   map[string]bool
 
+	inDoubt    bool // one of the held requests may have arrived
 	keepsStops bool // a retry leaves stopped requests out
 }
 
@@ -126,6 +127,7 @@ func (s *Selection) describe(t *Timeline, p Point, answer Answer) {
 
 	t = t.For(t.Job.Action(p.Action))
 	s.Mix.add(t.Failure(), t.ID)
+	s.inDoubt = s.inDoubt || t.Subject().MayHaveArrived()
 	if s.Verdict == history.Retry || !t.Subject().MayHaveArrived() { // Making a Case is slow.
 		for _, risk := range CaseOf(t).Risks(s.Verdict) {
 			s.Risks[risk]++

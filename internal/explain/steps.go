@@ -125,7 +125,7 @@ func (n *narrator) apply() error {
 		if n.heldAroundStop(a) {
 			break
 		}
-		text, _ := describeHold(a.Hold.Reason, a.Target(), false)
+		text, _ := describeHoldOf(a)
 		if mayHaveSent && a.Hold.Reason != receipt.ReasonRestored {
 			text = "Sent the request. " + text
 		}
@@ -284,6 +284,8 @@ func (n *narrator) resolved(a *history.Action, wasDuplicate, wasStopped bool) {
 		n.add(Step{Text: who + " decided that it happened" + why, State: Done, Reference: Line(r.Reference, 256), IfWrong: repair})
 	case r.Decision == history.Reject:
 		n.add(Step{Text: who + " decided that it did not happen" + why, State: Rejected, IfWrong: repair})
+	case a.Sent == 0:
+		n.add(Step{Text: who + " allowed it to be sent" + why})
 	case wasStopped:
 		n.add(Step{Text: who + " undid the stop, and allowed one more request" + why, IfWrong: repair})
 	default:

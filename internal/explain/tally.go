@@ -262,7 +262,7 @@ func (t *Tally) Notes() []string {
 	}
 
 	switch {
-	case t.Saved == 0, s.Verdict == Cancel:
+	case t.Saved == 0, s.Verdict == Cancel, s.Verdict == history.Retry && !s.inDoubt:
 	case s.Verdict == CheckNow:
 		notes = append(notes, "A running worker will now ask the service, record any results, and retry where that is safe. "+LoopKeepsSchedule, CheckMayFail)
 	default:

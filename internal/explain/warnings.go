@@ -131,7 +131,9 @@ func (o *Overview) stalledJobs(ctx context.Context, log store.WorkerStore, g *Gr
 func (o *Overview) behindUnknownTargets(q Query) (n int) {
 	unknown := map[string]bool{}
 	for _, g := range o.counts {
-		unknown[g.Target] = unknown[g.Target] || keyOf(g).Reason == receipt.ReasonUnknownTarget
+		read := o.sandboxes[g.Target]
+		isKnown := read.left > 0 && read.other == 0
+		unknown[g.Target] = unknown[g.Target] || (keyOf(g).Reason == receipt.ReasonUnknownTarget && !isKnown)
 	}
 	for _, g := range o.counts {
 		if g.State == store.Active && unknown[g.Target] && q.matches(g) {
