@@ -3,6 +3,8 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -40,34 +42,30 @@ func (a *approval) check(args []string) error {
 	return nil
 }
 
-// pin limits a query to what matched at the time of the dry run, which is now unless --until is set.
-// An old request can be put on hold at any moment, so the requests' own times won't do.
-func (a *approval) pin(ctx context.Context, log store.WorkerStore, q *explain.Query, older age) error {
+// pin returns the time of the dry run, which is now unless --until is set. A batch is what matched
+// then. An old request can be put on hold at any moment, so the requests' own times won't do.
+func (a *approval) pin(ctx context.Context, log store.WorkerStore) (time.Time, error) {
 	h, err := log.View(ctx, "intentctl") // Any job will do, because only the log's time is needed.
-	if err != nil {
-		return err
-	}
-	if a.until.IsZero() || a.until.After(h.Now) {
+	if err == nil && (a.until.IsZero() || a.until.After(h.Now)) {
 		a.until.Time = h.Now.Truncate(time.Millisecond)
 	}
-
-	q.Seen = a.until.Time
-	if older > 0 { // Otherwise more requests would be old enough with every second.
-		q.Before = q.Seen.Add(-time.Duration(older))
-	}
-	return nil
+	return a.until.Time, err
 }
 
-// printDryRun ends a dry run.
-func (a *approval) printDryRun(t *tool, count int) {
-	t.printf("Nothing was done. To go ahead, add: --count %s --until %s\n", count, a.until.String())
+// approve returns an error unless the selection is the batch of the dry run.
+func (a *approval) approve(s *explain.Selection) error {
+	if s.Approve(a.count) {
+		return nil
+	}
+	return fmt.Errorf("%s now, not %s, so this run saved nothing\n%s\nrepeat the dry run, and copy its --count and --until",
+		explain.Count(s.Ready()+s.Yours, "request matches", "requests match"), explain.Number(a.count), strings.Join(s.News(), "\n"))
 }
 
-// printLater warns that jobs continue after their selected requests have been withdrawn.
-func printLater(t *tool, later explain.Later) {
-	if later.Requests > 0 {
-		t.printf("%s\n", later)
-	}
+// printDryRun says what a ruling would do, and how to go ahead.
+func (a *approval) printDryRun(t *tool, s *explain.Selection) {
+	t.printLines(s.Preview())
+	t.printLines(s.LeftOut())
+	t.printf("Nothing was done. To go ahead, add: --count %s --until %s\n", s.Ready(), a.until.String())
 }
 
 // instant is a flag for a time on the log's clock, which counts milliseconds.
@@ -83,8 +81,10 @@ func (i *instant) String() string {
 }
 
 func (i *instant) Set(s string) error {
-	if err := i.UnmarshalText([]byte(s)); err != nil {
-		return errors.New("want the time from a dry run, such as 2026-12-17T09:30:00.250Z")
+	at, ok := explain.ParseInstant(s)
+	if !ok {
+		return errors.New("want the time from a dry run, such as 2026-12-17T09:30:00.250Z; to end a span of time, use --older")
 	}
+	i.Time = at
 	return nil
 }

@@ -184,7 +184,7 @@ func TestBulkCommandsOnRenewedHolds(t *testing.T) {
 
 func TestDryRunCountsLaterRequests(t *testing.T) {
 	withMailer(t, func(t *testing.T, m *mailer) {
-		const warning = "so 2 later requests will still be sent, such as order-0/ship.\n"
+		const warning = "so 2 later requests will still be sent, such as order-0/ship. By action: ship (2).\n"
 		orders := m.enqueue("order", 3, "mail")
 		m.enqueue("order", 2, "ship")
 		require.Contains(t, m.run(t.Context(), exitOK, "cancel --target mail"), warning)

@@ -28,19 +28,28 @@ func cancelCommand(t *tool) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "cancel [JOB [ACTION]]",
 		Args:  cobra.MaximumNArgs(2),
-		Short: "Cancel requests that haven't reached their service",
+		Short: "Make sure that requests aren't sent, or not sent again",
 		Long: `Cancel one action, or all open actions of a job, so that they are never sent. This can't be undone.
-The command fails if a request may already have reached the service. Once an operator has decided
-or canceled something in a job, name the action too, because the job may have recorded a refund since.
 
-To withdraw a batch, select its requests with a filter such as --target. The command first does a dry
-run and shows how many match. To cancel them, run it again with the --count and --until that it
-prints. Newer requests are left alone. Workers keep sending meanwhile, so the command says how many
-it was too late to cancel. If more than --count match, it cancels nothing.
+A request that may already have reached its service is stopped instead. It isn't sent again, and
+stays on hold until a lookup, "intentctl confirm" or "intentctl reject" decides it. To undo a stop,
+retry the hold by its ID. If you name a request that is stopped, or that the service has accepted or
+performed, the command cancels the others that you name, and exits with status 1.
 
-A job continues with its actions that don't match, and the dry run says how many of those follow.`,
-		Example: `  intentctl cancel invoice-20817 payout --by ada --why "the customer changed their mind"` + "\n  intentctl cancel --target mail --job newsletter-12/",
-		RunE:    t.run(c.cancel),
+A request that a worker is sending is waited for, which takes a minute if that worker was killed.
+If a job has recorded an action since an operator's decision, name the action, since it may be a refund.
+
+To withdraw a batch, select its requests with a filter such as --action and --since. The command
+first does a dry run, and counts them by action. To cancel them, run it again with the --count and
+--until that it prints. Newer requests are left alone. Workers keep sending meanwhile, unless you use
+"intentctl pause" first, so the command says for how many it came too late. If more than --count
+match, it cancels nothing.
+
+A job continues with its actions that don't match, and the dry run says which of those follow.`,
+		Example: `  intentctl cancel invoice-20817 payout --by ada --why "the customer changed their mind"
+  intentctl cancel --target mail --job newsletter-12/
+  intentctl cancel --action invoice --since "2026-12-28 14:05" --older "2026-12-28 14:40"`,
+		RunE: t.run(c.cancel),
 	}
 
 	c.filter.register(cmd)
@@ -93,6 +102,9 @@ func (c *canceler) cancelNamed(ctx context.Context, log store.WorkerStore, args 
 	if tally.IsUnfinished() {
 		return printTally(ctx, c.tool, tally)
 	}
+	if s.Later.Requests > 0 {
+		c.printf("The job continues, and will still send: %s.\n", s.Later.Names)
+	}
 	points, _ := name.Points(explain.Cancel)
 	return c.printOutcomes(ctx, log, job.ID, points)
 }
@@ -131,32 +143,20 @@ func (c *canceler) cancelMatching(ctx context.Context, log store.WorkerStore) er
 		return err
 	}
 
-	// Unlike a decision about holds, this can't insist on the exact count: a batch that is being
-	// sent shrinks every second.
-	switch n := s.Ready(); {
-	case c.count == 0 && n == 0:
+	switch {
+	case c.count == 0 && s.Ready() == 0:
 		return errors.New(strings.Join(append([]string{"no matching request can be canceled or stopped"}, s.LeftOut()...), "\n"))
 	case c.count == 0:
-		c.printf("%s, such as %s.\n", explain.Requests(n), s.Example())
-		if s.Stops > 0 {
-			c.printf("%s of them may have reached the service, and would only be stopped.\n", explain.Number(s.Stops))
-		}
-		c.printLines(s.LeftOut())
-		printLater(c.tool, s.Later)
-		c.printDryRun(c.tool, n)
+		c.printDryRun(c.tool, s)
 		return nil
-	case n > c.count:
-		return fmt.Errorf("%s now, not %s: repeat the dry run, and copy its --count and --until", explain.Count(n, "request matches", "requests match"), explain.Number(c.count))
+	}
+	if err := c.approve(s); err != nil {
+		return err
 	}
 
-	tally := apply(ctx, c.tool, log, s)
-	tally.Missing = max(s.Unaccounted(c.count), 0)
-	err = printTally(ctx, c.tool, tally)
+	err = printTally(ctx, c.tool, apply(ctx, c.tool, log, s))
 	if s.Newer > 0 {
 		c.printf("To cancel more, do a new dry run without --count and --until.\n")
-	}
-	if tally.Saved+tally.Yours < c.count {
-		return exitFailure
 	}
 	return err
 }

@@ -47,7 +47,7 @@ func TestCancelWithFilter(t *testing.T) {
 	dryRun := f.run(ctx, exitOK, "cancel --target mail --job news-"+by)
 	// Requests that were recorded in the same millisecond have no order, so any can be the example.
 	require.Regexp(t, `^5 requests, such as (news-(throttled|lost)/mail0|news-1/mail[01]|news-2/mail1).\n`+
-		`1 of them may have reached the service, and would only be stopped.\n`+
+		`By action: mail0 \(3\), mail1 \(2\).\n1 of them may have reached the service, and would be stopped rather than canceled.\n`+
 		`Nothing was done. To go ahead, add: --count 5 --until 20\d\d-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z\n$`, dryRun)
 	require.Contains(t, f.run(ctx, exitOK, "cancel --reason throttled"), "1 request, such as news-throttled/mail0.")
 	require.Contains(t, f.run(ctx, exitFailure, "cancel --older 1h"), "no matching request")

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -12,13 +13,15 @@ import (
 
 // filter holds the flags that select open jobs.
 type filter struct {
-	state, target, reason, failure, job string
-	older                               age
+	state, target, reason, failure, job, action string
+	since, older                                moment
 }
 
 const (
 	targetUsage = "only this target or service (bank includes bank/tenant-17); end with * to match a prefix"
 	jobUsage    = "only jobs whose ID contains this text"
+	actionUsage = "only actions with this name, such as payout; end with * to match a prefix"
+	sinceUsage  = `only requests that were recorded since this age or time in UTC, such as 2h or "2026-12-28 14:05"`
 )
 
 func (f *filter) register(cmd *cobra.Command) {
@@ -27,7 +30,9 @@ func (f *filter) register(cmd *cobra.Command) {
 	flags.StringVar(&f.reason, "reason", "", "only requests that are held for this reason")
 	flags.StringVar(&f.failure, "failure", "", "only holds whose requests failed in this way, as shown by list: a status such as 503, or a word such as timeout")
 	flags.StringVar(&f.job, "job", "", jobUsage)
-	flags.Var(&f.older, "older", "only requests older than this, such as 2h or 3d")
+	flags.StringVar(&f.action, "action", "", actionUsage)
+	flags.Var(&f.since, "since", sinceUsage)
+	flags.Var(&f.older, "older", "only requests that were recorded before this age or time, which is written as for --since")
 	complete(cmd, "reason", explain.HoldReasons()...)
 	complete(cmd, "failure", explain.FailureWords()...)
 }
@@ -37,10 +42,13 @@ func complete(cmd *cobra.Command, flag string, values ...string) {
 	cobra.CheckErr(cmd.RegisterFlagCompletionFunc(flag, cobra.FixedCompletions(values, cobra.ShellCompDirectiveNoFileComp)))
 }
 
-// query returns the filter as a query, along with an overview of the whole log. An unknown target
-// or reason is an error, because it would otherwise look like good news: nothing on hold.
-func (f *filter) query(ctx context.Context, log store.WorkerStore) (explain.Query, *explain.Overview, error) {
-	q, err := explain.Query{State: f.state, Target: f.target, Reason: f.reason, Failure: f.failure, Job: f.job, Before: f.older.ago()}.Clean()
+// query returns the filter as a query, along with an overview of the whole log. Ages count from
+// now. An unknown name is an error, because it would otherwise look like good news: nothing on hold.
+func (f *filter) query(ctx context.Context, log store.WorkerStore, now time.Time) (explain.Query, *explain.Overview, error) {
+	q, err := explain.Query{State: f.state, Target: f.target, Reason: f.reason, Failure: f.failure, Job: f.job, Action: f.action}.Clean()
+	if err == nil {
+		q, err = q.Within(explain.Period{Since: string(f.since), Older: string(f.older)}, now)
+	}
 	if err != nil {
 		return q, nil, usageError{err}
 	}
@@ -50,12 +58,12 @@ func (f *filter) query(ctx context.Context, log store.WorkerStore) (explain.Quer
 	}
 
 	q, err = o.Complete(ctx, log, q)
-	return q, o, targetError(err)
+	return q, o, nameError(err)
 }
 
-// targetError makes a misspelled target a usage error.
-func targetError(err error) error {
-	if errors.Is(err, explain.ErrUnknownTarget) {
+// nameError makes a misspelled target or action a usage error.
+func nameError(err error) error {
+	if explain.IsMisspelled(err) {
 		return usageError{err}
 	}
 	return err
@@ -64,9 +72,9 @@ func targetError(err error) error {
 // checkExclusive returns an error unless the command has either arguments or a filter.
 func (f *filter) checkExclusive(args []string) error {
 	// A filter of blanks, as from an empty line of a file, must not select everything.
-	hasFilter := f.older != 0 || explain.Trim(f.target+f.reason+f.failure+f.job) != ""
+	hasFilter := f.since+f.older != "" || explain.Trim(f.target+f.reason+f.failure+f.job+f.action) != ""
 	if hasFilter == (len(args) > 0) {
-		return usageErrorf("either name jobs, or use --target, --reason, --failure, --job or --older")
+		return usageErrorf("either name jobs, or use --target, --reason, --failure, --job, --action, --since or --older")
 	}
 	return nil
 }
@@ -76,17 +84,22 @@ var errNoHold = errors.New("no held request matches: intentctl list shows what i
 // selectMatching selects the requests that matched the filter at the time of the dry run, which is
 // now unless the operator has approved one.
 func (f *filter) selectMatching(ctx context.Context, log store.WorkerStore, r explain.Ruling, approved *approval) (*explain.Selection, error) {
-	q, _, err := f.query(ctx, log)
+	seen, err := approved.pin(ctx, log)
 	if err != nil {
 		return nil, err
 	}
-	if err := approved.pin(ctx, log, &q, f.older); err != nil {
+	q, _, err := f.query(ctx, log, seen) // Otherwise other requests would have the right age with every second.
+	if err != nil {
 		return nil, err
 	}
+	q.Seen = seen
 
 	// Unlike a verdict on a hold, a cancellation also applies to requests that are only queued.
 	if r.Verdict == explain.Cancel && q.Reason == "" && q.Failure == "" {
 		q.State = explain.AnyState
+	}
+	if approved.count == 0 && r.Verdict != explain.CheckNow { // A check needs no approval.
+		return q.DryRun(ctx, log, r)
 	}
 	return q.Select(ctx, log, r, approved.count)
 }

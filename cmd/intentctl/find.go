@@ -30,8 +30,8 @@ func findCommand(t *tool) *cobra.Command {
 punctuation don't matter, but exact matches come first. Unlike list, this command includes jobs that
 have ended. It prints one row for each request, and then counts them by state.
 
---since, --until and --decided take a date in UTC, or an age such as 12h or 7d. The day that --until
-names is included.`,
+--since, --until and --decided take a date or a time in UTC, such as "2026-12-28 14:05", or an age
+such as 12h or 7d. If --until is a date, that day is included.`,
 		Example: "  intentctl find nordwind\n  intentctl find --target bank --since 7d\n  intentctl find --job payroll-12/ --state refused\n  intentctl find --decided 12h",
 		RunE:    t.run(f.find),
 	}
@@ -40,8 +40,9 @@ names is included.`,
 	flags := cmd.Flags()
 	flags.StringVar(&f.filters.Target, "target", "", targetUsage)
 	flags.StringVar(&f.filters.Job, "job", "", jobUsage)
+	flags.StringVar(&f.filters.Action, "action", "", actionUsage)
 	flags.StringVar(&f.filters.State, "state", "", `only requests in this state, such as done or "on hold"`)
-	flags.StringVar(&f.filters.Since, "since", "", "only requests that were recorded since then")
+	flags.StringVar(&f.filters.Since, "since", "", sinceUsage)
 	flags.StringVar(&f.filters.Until, "until", "", "only requests that were recorded until then")
 	flags.StringVar(&f.filters.Decided, "decided", "", "list the decisions, cancellations and reports of operators since then")
 	flags.BoolVar(&f.expired, "expired", false, "short for --state expired")
@@ -72,10 +73,10 @@ func (f *finder) find(ctx context.Context, args []string) error {
 	s.Hide = f.hide
 
 	return f.withLog(ctx, readOnly, func(log store.WorkerStore) error {
-		s, err := s.WithTarget(ctx, log)
+		s, err := s.Complete(ctx, log)
 		switch {
 		case err != nil:
-			return targetError(err)
+			return nameError(err)
 		case f.csv || f.json:
 			return explain.Export(f.stdout, f.format(), f.hide, func(fn func(*explain.Timeline) error) error { return s.Each(ctx, log, fn) })
 		}

@@ -80,7 +80,7 @@ Pending requests, which a service has accepted but not completed, don't affect t
 }
 
 func (l *lister) list(ctx context.Context, log store.WorkerStore) error {
-	q, o, err := l.query(ctx, log)
+	q, o, err := l.query(ctx, log, time.Now())
 	if err != nil {
 		return err
 	}
@@ -105,6 +105,10 @@ func (l *lister) list(ctx context.Context, log store.WorkerStore) error {
 		l.printTotals(o, q)
 	}
 
+	if err == nil && l.state == "" && q.SelectsActions() {
+		notes.printf("This covers only holds. Add --state active for the requests that wait to be sent, or use intentctl find for all.\n")
+	}
+
 	// The index doesn't mark damaged jobs, so --reason corrupt_history relies on the warnings.
 	var warnings []string
 	wantsWarnings := q.Job == "" && (q.Reason == "" || q.Reason == string(receipt.ReasonCorruptHistory))
@@ -125,9 +129,9 @@ func (l *lister) list(ctx context.Context, log store.WorkerStore) error {
 }
 
 // isCounted reports whether an overview counts the holds of a query. It knows nothing about job IDs,
-// ages and failures.
+// actions, ages and failures.
 func isCounted(q explain.Query) bool {
-	return q.SelectsHolds() && q.Job == "" && q.Before.IsZero() && q.Failure == ""
+	return q.SelectsHolds() && q.Job == "" && q.Before.IsZero() && q.Failure == "" && !q.SelectsActions()
 }
 
 // export prints all rows that match q as CSV or JSON, and returns their number.

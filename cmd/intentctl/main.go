@@ -59,7 +59,7 @@ func usageErrorf(format string, args ...any) error { return usageError{fmt.Error
 func run(ctx context.Context, args []string, stdout, stderr io.Writer) exitStatus {
 	t := &tool{stdout: stdout, stderr: stderr}
 	root := t.root()
-	root.SetArgs(args)
+	root.SetArgs(joinTimes(args))
 
 	err := root.ExecuteContext(ctx)
 	if err == nil {

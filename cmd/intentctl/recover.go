@@ -39,6 +39,7 @@ with intentctl retry --failure 401.`,
 					return errors.New("no check was requested\n" + explain.CheckElsewhere)
 				}
 				if !yes {
+					t.printLines(s.Preview())
 					t.printf("A worker would check %s, and retry where that is safe.\n"+dryRun, explain.Requests(s.Ready()))
 					return nil
 				}

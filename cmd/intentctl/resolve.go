@@ -27,7 +27,8 @@ func resolveCommands(t *tool) (commands []*cobra.Command) {
 	for _, d := range []struct{ decision, short, effect string }{
 		{history.Confirm, "Record that held requests took effect", "Nothing is sent, and the jobs continue."},
 		{history.Reject, "Record that held requests didn't take effect and shouldn't be sent", "Nothing is sent, and the jobs continue without them."},
-		{history.Retry, "Record that held requests didn't take effect, and send them again", "A worker sends each request once more. If the service doesn't detect duplicates, the request may take effect twice."},
+		{history.Retry, "Record that held requests didn't take effect, and send them again", "A worker sends each request once more. If the service doesn't detect duplicates, the request may take effect twice.\n" +
+			"A request that \"intentctl cancel\" has stopped is sent only if you name its hold by ID, or use --reason canceled."},
 	} {
 		r := &resolver{tool: t, ruling: explain.Ruling{Verdict: d.decision}}
 		cmd := &cobra.Command{
@@ -41,10 +42,11 @@ Name a hold by the ID that "intentctl trace" prints. The decision is saved only 
 that request since, and nothing more can have taken effect. A job or action ID means its current
 hold, unless an operator has already resolved one under that name.
 
-Or select the holds with a filter such as --target. The command then does a dry run, and shows how
-many requests match. To apply the decision, run it again with the --count and --until that it prints.
-Newer holds are left alone. The dry run also shows whether the requests failed in different ways, such
-as with a 503 or a broken connection. Use --failure to decide only those that failed in one way.`,
+Or select the holds with a filter such as --target. The command then does a dry run, which counts the
+requests by action, and the later ones that their jobs will send. To apply the decision, run it again
+with the --count and --until that it prints. Newer holds are left alone. The dry run also shows
+whether the requests failed in different ways, such as with a 503 or a broken connection. Use
+--failure to decide only those that failed in one way.`,
 			Example: "  intentctl " + d.decision + ` invoice-20817 --by ada --why "the statement of 17 December"` + "\n  intentctl " + d.decision + " --target mail --reason no_lookup",
 			RunE: t.run(func(ctx context.Context, args []string) error {
 				return t.withLog(ctx, writeIf(len(args) > 0 || r.count > 0), func(log store.WorkerStore) error { return r.resolve(ctx, log, args) })
@@ -94,29 +96,21 @@ func (r *resolver) resolve(ctx context.Context, log store.WorkerStore, args []st
 
 	r.printWarnings(s)
 	if isDryRun {
-		r.printf("%s, such as %s.\n", explain.Requests(s.Ready()), s.Example())
-		r.printLines(s.LeftOut())
-		if r.ruling.Verdict == history.Reject {
-			printLater(r.tool, s.Later)
-		}
-		r.printDryRun(r.tool, s.Ready())
+		r.printDryRun(r.tool, s)
 		return nil
 	}
 	return printTally(ctx, r.tool, apply(ctx, r.tool, log, s))
 }
 
-// checkCount returns an error unless the selection has what the operator has approved. What this
-// command has saved in an earlier run counts too, so that it can be repeated after an interruption.
+// checkCount returns an error unless the selection has what the operator has approved, or a dry run
+// has anything to approve.
 func (r *resolver) checkCount(s *explain.Selection) error {
-	n := s.Ready() + s.Yours
 	switch {
-	case r.count > 0 && n != r.count:
-		why := strings.Join(s.Explain(s.Unaccounted(r.count)), "\n")
-		return fmt.Errorf("%s now, not %s, so this run saved nothing\n%s\nreview the holds with intentctl list, and repeat the dry run",
-			explain.Count(n, "request matches", "requests match"), explain.Number(r.count), why)
-	case r.count == 0 && r.filter != (filter{}) && s.Ready() == 0 && s.LeftOut() != nil:
+	case r.count > 0:
+		return r.approve(s)
+	case r.filter != (filter{}) && s.Ready() == 0 && s.LeftOut() != nil:
 		return fmt.Errorf("none of the matching holds allows this decision: intentctl trace JOB shows what is possible\n%s", strings.Join(s.LeftOut(), "\n"))
-	case r.count == 0 && r.filter != (filter{}) && s.Ready() == 0:
+	case r.filter != (filter{}) && s.Ready() == 0:
 		return errNoHold
 	}
 	return nil

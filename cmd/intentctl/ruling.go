@@ -153,7 +153,7 @@ func printTally(ctx context.Context, t *tool, tally *explain.Tally) error {
 	for _, note := range tally.Notes() {
 		t.printf("%s\n", note)
 	}
-	if !tally.Complete() || tally.Missing > 0 {
+	if !tally.Complete() {
 		return exitFailure
 	}
 	return nil

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"time"
 
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/receipt"
@@ -42,6 +43,12 @@ func (q Query) mayHide(e store.Entry) bool {
 	return e.Events > eventsOfRequest+1 // It takes an event to become held or pending.
 }
 
+// mayHaveRows reports whether a job is worth reading. A request is never recorded later than the
+// time in its entry.
+func (q Query) mayHaveRows(e store.Entry) bool {
+	return (q.matchesEntry(e) && !e.Since.Before(q.Since)) || q.mayHide(e)
+}
+
 // filter returns the part of the query that a store can evaluate. Stores can't match a prefix of a
 // target's name or tell whether a job's function is running, so the results must also pass matches.
 func (q Query) filter() store.Filter {
@@ -58,6 +65,9 @@ func (q Query) filter() store.Filter {
 		f.States = slices.Compact([]store.State{store.Held, q.state()})
 	}
 
+	if q.SelectsActions() { // An entry has the commit time, which is much later in a log that was moved.
+		f.Until = time.Time{}
+	}
 	if q.matchesFunction(store.Active) {
 		f.States = append(f.States, store.Waiting)
 	}
@@ -82,7 +92,7 @@ func (q Query) eachBatch(ctx context.Context, log store.WorkerStore, fn func([]s
 				page[i].State = store.Active
 			}
 		}
-		page = slices.DeleteFunc(page, func(e store.Entry) bool { return !q.matchesEntry(e) && !q.mayHide(e) })
+		page = slices.DeleteFunc(page, func(e store.Entry) bool { return !q.mayHaveRows(e) })
 
 		for batch := range slices.Chunk(page, batchSize) {
 			if err := fn(batch); err != nil {

@@ -64,9 +64,9 @@ type Listing struct {
 	Mix Mix
 }
 
-// ReadsAll reports whether [Query.List] has to read every job, because neither failures nor amounts
-// are indexed.
-func (q Query) ReadsAll(largest bool) bool { return largest || q.Failure != "" }
+// ReadsAll reports whether [Query.List] has to read every job, because failures, amounts and
+// the names and times of actions aren't indexed.
+func (q Query) ReadsAll(largest bool) bool { return largest || q.Failure != "" || q.SelectsActions() }
 
 // List returns at most n rows that follow q.After: the oldest, or if largest is true, those with the
 // largest absolute amounts. o is an overview of the log. List periodically calls progress with the

@@ -13,7 +13,8 @@ import (
 )
 
 // Overview holds the counts of a log's open jobs, by state, target and reason. It knows nothing
-// about individual jobs, so its methods ignore the Job, Before and Failure fields of a [Query].
+// about individual jobs, so its methods ignore the Job, Action, Since, Before and Failure fields
+// of a [Query].
 type Overview struct {
 	counts  []store.Group
 	running int // jobs that counts has as waiting, but whose functions are running

@@ -1,6 +1,7 @@
 package explain
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -29,6 +30,8 @@ type Query struct {
 	Reason string    // one of [HoldReasons]
 	Auto   *bool     // whether the hold may resolve automatically; nil selects both
 	Job    string    // a substring of the job ID
+	Action string    // the name of an action; a trailing * matches any rest
+	Since  time.Time // if set, only requests recorded at or after this time
 	Before time.Time // if set, only requests recorded at or before this time
 	After  Cursor    // the last row of the previous page
 
@@ -36,7 +39,8 @@ type Query struct {
 	// failures, so every hold has to be read.
 	Failure string
 
-	// Seen is the time of a dry run or a list, by the log's clock, for [Query.Select].
+	// Seen is the time of a dry run or a list, by the log's clock, for [Query.DryRun] and
+	// [Query.Select].
 	Seen time.Time
 
 	onlyTarget string // if set, the one target that Target is known to select, so that the store can filter by it
@@ -58,7 +62,7 @@ var shownAs = map[store.State]State{store.Active: InProgress, store.Held: OnHold
 // unknown state, reason or failure. Such a query would match nothing, which an operator could
 // mistake for good news.
 func (q Query) Clean() (Query, error) {
-	for _, text := range []*string{&q.State, &q.Target, &q.Reason, &q.Job, &q.Failure} {
+	for _, text := range []*string{&q.State, &q.Target, &q.Reason, &q.Job, &q.Action, &q.Failure} {
 		*text = Trim(*text)
 	}
 	q.Reason = strings.ToLower(q.Reason)
@@ -78,6 +82,8 @@ func (q Query) Clean() (Query, error) {
 		return q, fmt.Errorf("unknown reason %.40q for a hold: use one of %s", q.Reason, strings.Join(HoldReasons(), ", "))
 	case (q.Failure != "" || q.Reason != "" || q.Auto != nil) && !q.SelectsHolds():
 		return q, fmt.Errorf("only holds have a reason and a failure: leave those out, or the state %q", q.State)
+	case q.Action != "" && q.state() == store.Waiting:
+		return q, errors.New("a waiting job has no open action: leave out the action, or the state")
 	case q.Failure != "":
 		return q, checkFailure(q.Failure)
 	}
@@ -123,7 +129,7 @@ func (q Query) matchesFailure(failure string) bool {
 // or between two actions, is a row itself.
 func (q Query) rowsOf(t *Timeline) (rows []*Timeline) {
 	if t.Err != nil || (t.Job.Open() == nil && t.Job.Urgent() == nil) {
-		isListed := t.entry.Job != "" && q.matchesEntry(t.entry) && q.Failure == ""
+		isListed := t.entry.Job != "" && q.matchesEntry(t.entry) && q.Failure == "" && q.Action == "" && q.isInPeriod(t.entry.Since)
 		if isListed && (t.Err != nil || !t.Job.Over()) {
 			return []*Timeline{t}
 		}
@@ -142,7 +148,7 @@ func (q Query) rowsOf(t *Timeline) (rows []*Timeline) {
 	return rows
 }
 
-// matchesAction is like matchesEntry for any action of a job, and also checks its age.
+// matchesAction is like matchesEntry for any action of a job, and also checks its name and its age.
 func (q Query) matchesAction(t *Timeline, a *history.Action) bool {
 	g := store.Group{State: store.Active, Target: a.Target()}
 	switch hold := a.CurrentHold(); {
@@ -156,5 +162,13 @@ func (q Query) matchesAction(t *Timeline, a *history.Action) bool {
 	case !a.Status.Open():
 		return false
 	}
-	return q.matches(g) && (q.Before.IsZero() || !a.Recorded().After(q.Before))
+	return q.matches(g) && matchesName(q.Action, a.ID) && q.isInPeriod(a.Recorded())
 }
+
+func (q Query) isInPeriod(recorded time.Time) bool {
+	return !recorded.Before(q.Since) && (q.Before.IsZero() || !recorded.After(q.Before))
+}
+
+// SelectsActions reports whether the query asks for something that the index doesn't know about each
+// of a job's actions.
+func (q Query) SelectsActions() bool { return q.Action != "" || !q.Since.IsZero() }

@@ -125,7 +125,7 @@ func (t *Timeline) Judge(p Point, r Ruling) Answer {
 		return Answer{Result: Changed, change: change}
 	}
 	switch a := t.Job.Action(p.Action); {
-	case r.Withdraws():
+	case !r.needsHold():
 		return Answer{Result: Lands}
 	case a.CurrentHold() == nil:
 		return Answer{Result: Busy}
@@ -154,6 +154,8 @@ func (t *Timeline) allows(action, verdict string) bool {
 		return false
 	case verdict == Cancel:
 		return t.CancelVerdict(a) != ""
+	case verdict == AnyVerdict:
+		return t.allows(action, Cancel) || t.allows(action, history.Confirm)
 	case t.Job.HeldBy(a.HoldID) != a:
 		return false
 	case verdict == CheckNow:
@@ -179,7 +181,7 @@ func (t *Timeline) changeSince(then *Timeline, action string, r Ruling) string {
 		return "the service has reported something new"
 	case a.CurrentHold() == nil && a.Status != history.Requested && a.Status != old.Status:
 		return "it is now " + strings.ToLower(string(StateOf(a)))
-	case !r.Withdraws() && a.Sent > old.Sent && (old.Sent == 0 || !t.isOneEffect(a)):
+	case r.needsHold() && a.Sent > old.Sent && (old.Sent == 0 || !t.isOneEffect(a)):
 		return "it was sent again, and may have arrived"
 	}
 	return ""

@@ -10,13 +10,19 @@ import (
 
 // Ruling is what an operator wants to record.
 type Ruling struct {
-	Verdict   string // a decision of package history, [Cancel], [GiveUp] or [CheckNow]
+	Verdict   string // a decision of package history, [Cancel], [GiveUp], [CheckNow] or [AnyVerdict]
 	By, Why   string
 	Reference string // the service's ID for the effect
 }
 
+// AnyVerdict selects the requests for a form on which the operator has yet to choose the verdict.
+const AnyVerdict = "any"
+
 // Withdraws reports whether the ruling cancels an action or gives up a job.
 func (r Ruling) Withdraws() bool { return r.Verdict == Cancel || r.Verdict == GiveUp }
+
+// needsHold reports whether the ruling is about a hold, and so depends on what was sent before it.
+func (r Ruling) needsHold() bool { return !r.Withdraws() && r.Verdict != AnyVerdict }
 
 // InputError reports a mistake in what an operator has typed.
 type InputError struct {

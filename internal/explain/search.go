@@ -3,12 +3,10 @@ package explain
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/intentlog/intentlog/internal/duration"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/ids"
 	"github.com/intentlog/intentlog/internal/storeadmin"
@@ -22,60 +20,28 @@ type Search struct {
 	Hide     bool   // search only what is shown where payloads are hidden
 	OpenOnly bool   // skip jobs that have ended
 
-	Target, Job  string    // as in a [Query]
-	State        State     // of the action or, if only jobs can have that state, of its job
-	Since, Until time.Time // of the request; Until is excluded
+	Target, Job, Action string    // as in a [Query]
+	State               State     // of the action or, if only jobs can have that state, of its job
+	Since, Until        time.Time // of the request; Until is excluded
 
 	Decided time.Time // if set, find the operators' decisions since this time, instead of actions
 }
 
 // Filters holds the texts that an operator can type to narrow a [Search].
-type Filters struct{ Text, Target, Job, State, Since, Until, Decided string }
+type Filters struct{ Text, Target, Job, Action, State, Since, Until, Decided string }
 
-// Search returns the search for the filters. Pass it through [Search.WithTarget].
+// Search returns the search for the filters. Pass it through [Search.Complete].
 func (f Filters) Search(now time.Time) (s Search, err error) {
-	s = Search{Text: Trim(f.Text), Target: Trim(f.Target), Job: Trim(f.Job)}
+	s = Search{Text: Trim(f.Text), Target: Trim(f.Target), Job: Trim(f.Job), Action: Trim(f.Action)}
 	var errs [4]error
 	s.State, errs[0] = ParseState(f.State)
-	s.Since, errs[1] = parseMoment("since", f.Since, now, 0)
+	s.Since, errs[1] = parseSince(f.Since, now)
 	s.Until, errs[2] = parseMoment("until", f.Until, now, 24*time.Hour)
 	s.Decided, errs[3] = parseMoment("decided", f.Decided, now, 0)
 	if !s.Until.IsZero() && !s.Since.Before(s.Until) {
 		return s, errors.New("since is later than until, so nothing would match: swap them")
 	}
 	return s, errors.Join(errs[:]...)
-}
-
-// parseMoment parses a date in UTC, a time or an age. intoDay is the time of day that a date stands
-// for, so that a period can include its last day.
-func parseMoment(name, text string, now time.Time, intoDay time.Duration) (time.Time, error) {
-	text = Trim(text)
-	if text == "" {
-		return time.Time{}, nil
-	}
-	if at, isTime := parseTime(text, intoDay); isTime {
-		return at, nil
-	}
-	if age, err := duration.Parse(text); err == nil {
-		return now.Add(-age), nil
-	}
-	return time.Time{}, fmt.Errorf("invalid %s %.40q: use a date or a time in UTC, such as 2026-12-17 or 2026-12-17 14:05, or an age, such as 12h or 7d", name, text)
-}
-
-// parseTime parses a date or a time, which is in UTC unless it has an offset. intoDay is as for
-// parseMoment.
-func parseTime(text string, intoDay time.Duration) (_ time.Time, isTime bool) {
-	if day, err := time.Parse(time.DateOnly, text); err == nil {
-		return day.Add(intoDay), true
-	}
-
-	text = strings.TrimSuffix(strings.ToUpper(oneLine(text)), " UTC")
-	for _, layout := range []string{time.RFC3339, "2006-01-02T15:04Z07:00", "2006-01-02T15:04:05", "2006-01-02T15:04"} {
-		if at, err := time.Parse(layout, strings.Replace(text, " ", "T", 1)); err == nil {
-			return at, true
-		}
-	}
-	return time.Time{}, false
 }
 
 // hit is one result of a search.
@@ -163,7 +129,7 @@ func eachDecided(ctx context.Context, log store.WorkerStore, since time.Time, fn
 // matchesIn returns how well the text matches each action of a job, by its ID. The entry for "" is
 // for the job itself, and applies to all of its actions.
 func (s Search) matchesIn(m *matcher, h *store.History) map[string]match {
-	if len(h.Records) == 0 || !strings.Contains(h.Job, s.Job) {
+	if len(h.Records) == 0 || !strings.Contains(h.Job, s.Job) || !slices.ContainsFunc(h.Records, s.maySelect) {
 		return nil
 	}
 
@@ -193,6 +159,11 @@ func (s Search) matchesIn(m *matcher, h *store.History) map[string]match {
 		note("", inResults)
 	}
 	return matches
+}
+
+// maySelect reports whether an event may belong to a result, going by its action and its time.
+func (s Search) maySelect(r store.Record) bool {
+	return matchesName(s.Action, r.ActionID) && !time.UnixMilli(r.CommitMS).Before(s.Since)
 }
 
 // matchEvent looks for the text in an event. It skips the log's own IDs and digests, in which a text
@@ -276,7 +247,8 @@ func (s Search) hitOf(row *Timeline, matches map[string]match) hit {
 	}
 	at := time.UnixMilli(h.ms)
 	hasState := s.State == "" || s.State == h.state || (isStateOfJobs(s.State) && s.State == row.JobState())
-	if !hasState || !ids.MatchesTarget(s.Target, target) || at.Before(s.Since) || (!s.Until.IsZero() && !at.Before(s.Until)) {
+	isInPeriod := !at.Before(s.Since) && (s.Until.IsZero() || at.Before(s.Until))
+	if !hasState || !isInPeriod || !ids.MatchesTarget(s.Target, target) || !matchesName(s.Action, h.action) {
 		h.match = noMatch
 	}
 	return h

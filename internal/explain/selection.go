@@ -18,18 +18,22 @@ type Selection struct {
 	Ruling
 	Answers // for the requests on which the ruling doesn't land
 
-	Stops   int          // requests on which a cancellation lands, but that may have arrived
-	Claimed int          // requests whose cancellation has to wait for a worker, or for its lease
-	Risks   map[Risk]int // number of requests, by what could go wrong with them
-	Mix     Mix          // the failures of the requests on which it lands
-	Later   Later        // what waits behind those
-	Newer   int          // requests that could be canceled, but didn't match when the operator looked
+	Risks map[Risk]int // number of requests, by what could go wrong with them
+	Mix   Mix          // the failures of the requests on which it lands
+	Later Later        // what waits behind those
+	Newer int          // requests that could be canceled, but didn't match when the operator looked
 
 	ready []selected // those of a job are adjacent, and in order
 	has   map[string]bool
 
-	inDoubt    bool // one of the held requests may have arrived
-	keepsStops bool // a retry leaves stopped requests out
+	// These describe the requests on which the ruling lands.
+	names   Names
+	stops   int  // how many a cancellation would only stop
+	claimed int  // for how many it has to wait for a worker, or for its lease
+	inDoubt bool // one of the held ones may have arrived
+
+	keepsStops bool // see [Query.KeepsStops]
+	approved   int  // see [Selection.Approve]
 }
 
 // selected is a request on which a ruling lands. It is kept small, because a selection can contain
@@ -39,20 +43,11 @@ type selected struct {
 	result Result // Lands or Busy
 	hold   string
 	latest int32 // the number of the job's events when it was read
-	waits  bool  // see Selection.Claimed
-}
-
-// Later counts the open requests that follow the selected ones in their jobs.
-type Later struct {
-	Requests int
-	Example  string // the ID of one
+	waits  bool  // it counts as claimed
 }
 
 // Ready returns the number of requests on which the ruling lands.
 func (s *Selection) Ready() int { return len(s.ready) }
-
-// Example returns the action ID of the first of those.
-func (s *Selection) Example() string { return s.ready[0].Action }
 
 // Add selects points of one job, in order, and returns the answer for each. It ignores an action
 // that is already selected.
@@ -63,6 +58,7 @@ func (s *Selection) Add(t *Timeline, points ...Point) (answers []Answer) {
 	}
 
 	var first *history.Action
+	lands := map[string]bool{}
 	for _, p := range points {
 		answer := s.judge(t, p)
 		answers = append(answers, answer)
@@ -80,11 +76,12 @@ func (s *Selection) Add(t *Timeline, points ...Point) (answers []Answer) {
 
 		waits := s.Verdict == Cancel && t.isClaimed()
 		if waits {
-			s.Claimed++
+			s.claimed++
 		}
 		s.ready = append(s.ready, selected{p, answer.Result, strings.Clone(answer.hold), t.Job.Events, waits})
 		if a := t.Job.Action(p.Action); a != nil {
 			s.describe(t, p, answer)
+			lands[a.ID] = true
 			if first == nil {
 				first = a
 			}
@@ -92,7 +89,7 @@ func (s *Selection) Add(t *Timeline, points ...Point) (answers []Answer) {
 	}
 
 	if first != nil {
-		s.addLater(t.Job.After(first))
+		s.Later.add(t, first, lands)
 	}
 	return answers
 }
@@ -115,9 +112,10 @@ func (t *Timeline) isClaimed() bool {
 
 // describe adds what the operator should know about a request before the ruling lands on it.
 func (s *Selection) describe(t *Timeline, p Point, answer Answer) {
-	if s.Verdict == Cancel {
+	s.names.add(p.Action)
+	if s.Verdict == Cancel || s.Verdict == AnyVerdict {
 		if t.CancelVerdict(t.Job.Action(p.Action)) == history.Stop {
-			s.Stops++
+			s.stops++
 		}
 		return
 	}
@@ -131,17 +129,6 @@ func (s *Selection) describe(t *Timeline, p Point, answer Answer) {
 	if s.Verdict == history.Retry || !t.Subject().MayHaveArrived() { // Making a Case is slow.
 		for _, risk := range CaseOf(t).Risks(s.Verdict) {
 			s.Risks[risk]++
-		}
-	}
-}
-
-func (s *Selection) addLater(actions []history.Action) {
-	for i := range actions {
-		if a := &actions[i]; a.Status.Open() && !s.has[a.ID] {
-			s.Later.Requests++
-			if s.Later.Example == "" {
-				s.Later.Example = strings.Clone(a.ID)
-			}
 		}
 	}
 }
@@ -198,66 +185,6 @@ func (q Query) SelectMarks(ctx context.Context, log store.WorkerStore, r Ruling,
 		s.Add(t, points...)
 	}
 	return s, nil
-}
-
-// Select selects the requests that matched the query at q.Seen. expected is how many the operator
-// saw, or zero for a dry run.
-func (q Query) Select(ctx context.Context, log store.WorkerStore, r Ruling, expected int) (*Selection, error) {
-	s := q.newSelection(r)
-	visited := map[string]bool{} // A job that moves on to its next action is listed again.
-	visit := func(t *Timeline) error {
-		if !visited[t.ID] {
-			visited[strings.Clone(t.ID)] = true
-			s.addMatches(q, t)
-		}
-		return nil
-	}
-	if err := q.eachJob(ctx, log, visit); err != nil || s.Ready() >= expected {
-		return s, err
-	}
-
-	// The others are being retried, have another reason now, or were decided.
-	wider := Query{State: AnyState, Target: q.Target, Job: q.Job, Before: q.Before}
-	err := wider.eachBatch(ctx, log, func(entries []store.Entry) error {
-		entries = slices.DeleteFunc(entries, func(e store.Entry) bool { return visited[e.Job] || e.Events <= eventsOfRequest })
-		return eachRead(ReadEntries(ctx, log, entries), visit)
-	})
-	if err != nil || s.Ready() >= expected {
-		return s, err
-	}
-	return s, eachDecided(ctx, log, q.Seen, func(h store.History) error {
-		if visited[h.Job] || !strings.Contains(h.Job, q.Job) {
-			return nil
-		}
-		return visit(NewTimeline(h))
-	})
-}
-
-// addMatches adds the requests of a job that matched a query at q.Seen.
-func (s *Selection) addMatches(q Query, t *Timeline) {
-	if t.Err != nil {
-		if q.matchesEntry(t.entry) && t.entry.Job != "" && s.Verdict != Cancel {
-			s.Impossible++
-		}
-		return
-	}
-
-	then := t.upTo(t.eventsAt(q.Seen))
-	var points []Point
-	for _, row := range q.rowsOf(then) {
-		if row.subject != nil {
-			points = append(points, then.Current(row.subject.ID))
-		}
-	}
-	s.Add(t, points...)
-
-	if then != t && s.Verdict == Cancel {
-		for _, row := range q.rowsOf(t) {
-			if row.subject != nil && !s.has[row.subject.ID] && t.allows(row.subject.ID, Cancel) {
-				s.Newer++
-			}
-		}
-	}
 }
 
 // eachRead calls fn for each job that still exists. It fails if one couldn't be read.

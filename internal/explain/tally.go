@@ -68,28 +68,22 @@ func (as *Answers) Theirs() (n int) {
 	return n
 }
 
-// Explain returns a sentence for each reason why a ruling wasn't needed or came too late. missing
+// explain returns a sentence for each reason why a ruling wasn't needed or came too late. missing
 // counts further requests that the operator saw, and that have ended since.
-func (as *Answers) Explain(missing int) (sentences []string) {
+func (as *Answers) explain(missing int) (sentences []string) {
 	if as.Yours > 0 {
 		sentences = append(sentences, "This decision was already saved for "+Requests(as.Yours)+".")
 	}
 	for _, b := range as.theirs {
 		sentences = append(sentences, "Another decision was saved first for "+Requests(b.N)+". "+b.Decision.String()+".")
 	}
-	if n := as.Changed + max(missing, 0); n > 0 {
+	if n := as.Changed + missing; n > 0 {
 		sentences = append(sentences, Count(n, "request has", "requests have")+" ended, or may have reached the service, since you looked.")
 	}
 	if as.Busy > 0 {
 		sentences = append(sentences, "A worker is trying "+Requests(as.Busy)+" right now, so decide again in a moment.")
 	}
 	return sentences
-}
-
-// Unaccounted returns how many of the requests that the operator saw have no answer. It is negative
-// if the selection has more.
-func (s *Selection) Unaccounted(seen int) int {
-	return seen - s.Ready() - s.Yours - s.Theirs() - s.Changed
 }
 
 // Apply writes the ruling wherever it lands. It reports the number of requests processed to
@@ -170,19 +164,16 @@ func (s *Selection) each(ctx context.Context, progress func(int), fn func(select
 type Tally struct {
 	Answers
 
-	// Missing counts the requests that the operator saw, and that had ended before the selection
-	// was made. The caller may set it.
-	Missing int
-
 	selection *Selection
 	notBegun  int   // because of an interruption
 	failed    int   // writes that returned an error, but may still have succeeded
 	err       error // of the last failure
 }
 
-// Complete reports whether the ruling is saved for every request on which it seemed to land.
+// Complete reports whether the ruling is saved for every request that was approved, or on which
+// it seemed to land.
 func (t *Tally) Complete() bool {
-	return t.Saved+t.Yours == t.selection.Ready()+t.selection.Yours
+	return t.Saved+t.Yours == max(t.selection.Ready()+t.selection.Yours, t.selection.approved)
 }
 
 // IsUnfinished reports whether repeating the ruling could save more.
@@ -201,7 +192,7 @@ func (t *Tally) String() string {
 	if t.Yours > 0 {
 		text += ", " + Number(t.Yours) + " already saved"
 	}
-	if n := t.Theirs() + t.Changed + t.Missing + t.Busy + t.Impossible + t.WasStopped + t.notBegun; n > 0 {
+	if n := t.Theirs() + t.Changed + t.selection.missing() + t.Busy + t.Impossible + t.WasStopped + t.notBegun; n > 0 {
 		text += ", " + Number(n) + " skipped"
 	}
 	if t.failed > 0 {
@@ -237,16 +228,16 @@ func (s *Selection) LeftOut() []string { return s.leftOut(s.Verdict) }
 
 // Delay returns a sentence that says what applying the ruling has to wait for, or "".
 func (s *Selection) Delay() string {
-	if s.Claimed == 0 {
+	if s.claimed == 0 {
 		return ""
 	}
-	return "Waiting for the workers that are busy with " + Requests(s.Claimed) + ". If one was killed, that takes about a minute."
+	return "Waiting for the workers that are busy with " + Requests(s.claimed) + ". If one was killed, that takes about a minute."
 }
 
 // Notes explains why any requests were left unchanged, and what happens next.
 func (t *Tally) Notes() []string {
 	s := t.selection
-	notes := append(t.Explain(t.Missing), t.leftOut(s.Verdict)...)
+	notes := append(t.explain(s.missing()), t.leftOut(s.Verdict)...)
 	if n := t.savedStops + t.yourStops; n > 0 {
 		notes = append(notes, Count(n, "stopped request", "stopped requests")+" may have reached the service, but won't be sent again. "+
 			"Each stays on hold until a lookup or an operator finds out whether it took effect.")
@@ -269,9 +260,4 @@ func (t *Tally) Notes() []string {
 		notes = append(notes, IfWrong(s.Verdict, "the service"))
 	}
 	return notes
-}
-
-// String warns that jobs continue after their selected requests have been withdrawn.
-func (l Later) String() string {
-	return "Their jobs continue, so " + Count(l.Requests, "later request", "later requests") + " will still be sent, such as " + Plain(l.Example) + "."
 }

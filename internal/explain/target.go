@@ -22,24 +22,32 @@ func (o *Overview) Prepare(q Query) Query {
 	return q
 }
 
-// Complete is like [Overview.Prepare] for a query that an operator has typed. It fails as
-// [Overview.FindTarget] does.
+// Complete is like [Overview.Prepare] for a query that an operator has typed. It fails if the log
+// doesn't know its target or its action; see [IsMisspelled].
 func (o *Overview) Complete(ctx context.Context, log store.WorkerStore, q Query) (_ Query, err error) {
 	q.Target, err = o.FindTarget(ctx, log, q.Target)
+	if err == nil {
+		err = checkAction(ctx, log, q.Action)
+	}
 	return o.Prepare(q), err
 }
 
-// WithTarget returns the search with its target as the log spells it. It fails as
-// [Overview.FindTarget] does.
-func (s Search) WithTarget(ctx context.Context, log store.WorkerStore) (Search, error) {
-	if s.Target == "" {
-		return s, nil
+// Complete returns the search with its target as the log spells it. It fails as [Overview.Complete]
+// does.
+func (s Search) Complete(ctx context.Context, log store.WorkerStore) (Search, error) {
+	if err := checkAction(ctx, log, s.Action); err != nil || s.Target == "" {
+		return s, err
 	}
 	o, err := ReadOverview(ctx, log)
 	if err == nil {
 		s.Target, err = o.FindTarget(ctx, log, s.Target)
 	}
 	return s, err
+}
+
+// IsMisspelled reports whether an error is about a name in a filter that the log doesn't know.
+func IsMisspelled(err error) bool {
+	return errors.Is(err, ErrUnknownTarget) || errors.Is(err, ErrUnknownAction)
 }
 
 // FindTarget returns a pattern for targets as the log spells it, so that Bank, as a service is

@@ -30,6 +30,9 @@ func (srv *server) applyToList(w http.ResponseWriter, r *http.Request, f form) e
 	// If a decision for the whole list has a typo, checking its requests can wait, because the form
 	// keeps its time. Selected ones are checked now, or the next page would silently untick those
 	// that have changed.
+	if f.uncounted && f.Scope == scopeAll && f.Decision != explain.CheckNow {
+		f.invalid("scope", "The requests are now counted. Check them below, then save again.")
+	}
 	f.validateScope()
 	if f.Error != "" && f.Scope == scopeAll {
 		return srv.list(w, r, f)
@@ -58,7 +61,6 @@ func (srv *server) applyToList(w http.ResponseWriter, r *http.Request, f form) e
 
 		v.Tally = s.Apply(ctx, srv.writer, done)
 		if f.Decision == explain.Cancel {
-			v.Tally.Missing = max(f.missing(s), 0)
 			v.Remains = srv.remainders(ctx, q)
 		}
 	})
@@ -86,7 +88,40 @@ func (srv *server) selectFromList(r *http.Request, f form) (q explain.Query, s *
 	return q, s, err
 }
 
-// remainders says how many requests of a batch are still open, whatever their state and age.
+// maxCounted is the length of a list up to which opening it includes a dry run. A longer one gets that
+// when its form is first submitted, because the dry run reads every job.
+const maxCounted = 5000
+
+// preview does the dry run for the form of a list, unless that would take too long.
+//
+// It also replaces the list's own count, which is from a moment before the form's time. Otherwise a
+// hold that arrives in between would make the batch larger than the one that was approved.
+func (srv *server) preview(ctx context.Context, v *listView) {
+	if v.Choices == nil {
+		return
+	}
+	v.Uncounted = true
+	if v.Count > maxCounted && v.Form.Scope != scopeAll {
+		return
+	}
+
+	q := v.query
+	q.Seen = time.UnixMilli(v.Until)
+	s, err := q.DryRun(ctx, srv.log, explain.Ruling{Verdict: explain.AnyVerdict})
+	if err != nil {
+		v.Error = "The requests cannot be counted: " + explain.Line(err.Error(), 300)
+		return
+	}
+
+	v.Uncounted = false
+	v.Batch = s
+	if !v.Form.isUnderWay() || v.Form.uncounted {
+		v.Shown = s.Ready() + s.Impossible
+	}
+}
+
+// remainders says how many requests of a batch are still open, whatever their state, and
+// including newer ones.
 func (srv *server) remainders(ctx context.Context, batch explain.Query) (all []remainder) {
 	o, err := explain.ReadOverview(ctx, srv.log)
 	for _, state := range []store.State{store.Active, store.Held, store.Pending} {
@@ -94,7 +129,7 @@ func (srv *server) remainders(ctx context.Context, batch explain.Query) (all []r
 			break
 		}
 
-		q := o.Prepare(explain.Query{State: state.String(), Target: batch.Target, Job: batch.Job})
+		q := o.Prepare(explain.Query{State: state.String(), Target: batch.Target, Job: batch.Job, Action: batch.Action, Since: batch.Since})
 		var l *explain.Listing
 		l, err = q.List(ctx, srv.log, o, 1, false, func(int) {})
 		if err == nil && l.Matches > 0 {

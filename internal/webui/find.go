@@ -34,7 +34,7 @@ func (v *findView) Link(name, value string) string {
 func (v *findView) search() (explain.Search, error) {
 	s, err := v.Filters.Search(time.Now())
 	if err != nil {
-		return s, badAddress(explain.Plain(strings.ReplaceAll(err.Error(), "\n", "; ")))
+		return s, badFilter(err)
 	}
 
 	switch state, _ := explain.ParseState(v.Where); {
@@ -52,13 +52,14 @@ func (v *findView) search() (explain.Search, error) {
 // find searches the log. It shows its progress and the first results while it runs.
 func (srv *server) find(w http.ResponseWriter, r *http.Request) error {
 	ctx := r.Context()
-	if err := checkNone(r, "list", "reason", "failure", "auto", "older", "before"); err != nil {
+	if err := checkNone(r, "list", "reason", "failure", "auto", "older", "before", "from"); err != nil {
 		return err
 	}
 
 	text := func(name string) string { return explain.Trim(r.FormValue(name)) }
 	v := &findView{frame: srv.frame(r, "find", "Find"), Where: text("where"), Filters: explain.Filters{
-		Text: text("text"), Target: text("target"), Job: text("job"), State: text("state"), Since: text("since"), Until: text("until"), Decided: text("decided"),
+		Text: text("text"), Target: text("target"), Job: text("job"), Action: text("action"), State: text("state"),
+		Since: text("since"), Until: text("until"), Decided: text("decided"),
 	}}
 	s, err := v.search()
 	if err != nil {
@@ -82,7 +83,7 @@ func (srv *server) find(w http.ResponseWriter, r *http.Request) error {
 	}
 
 	s.Hide = srv.HidePayloads
-	s, err = s.WithTarget(ctx, srv.log)
+	s, err = s.Complete(ctx, srv.log)
 	if err != nil {
 		return err
 	}

@@ -28,15 +28,18 @@ type form struct {
 	by                       string   // the operator
 
 	// What the page showed to the operator.
-	seen   string // the last event of the job
-	shown  int    // number of requests in the list
-	until  int64  // time of the list, in Unix milliseconds by the log's clock
-	warned string // the warnings of all choices
-	mix    string // how many holds have each failure
+	seen      string // the last event of the job
+	shown     int    // number of requests in the list
+	until     int64  // time of the list, in Unix milliseconds by the log's clock
+	warned    string // the warnings of all choices
+	mix       string // how many holds have each failure
+	later     string // the names of the later requests
+	uncounted bool   // the list was too long for a dry run
 
 	Field, Error string             // which field is wrong, and how
 	Risks        []explain.Risk     // for the decision, including those of requests on other pages
 	Mix          explain.Mix        // failures of the holds that a bulk decision would apply to
+	Later        explain.Later      // what is sent after a bulk decision, if the page hadn't said so
 	Notice       string             // result of a check, or of a repeated decision
 	status       int                // HTTP status of the response; zero means 200
 	outdated     bool               // the list's requests were found to have changed
@@ -47,7 +50,8 @@ func formOf(r *http.Request, user string) form {
 	text := func(name string) string { return explain.Trim(r.FormValue(name)) }
 	f := form{
 		Decision: text("decision"), Why: text("why"), Reference: text("reference"), Job: text("id"), Scope: text("scope"), Count: text("count"),
-		Holds: r.Form["hold"], seen: text("seen"), warned: strings.Join(r.Form["warned"], " "), mix: text("mix"), by: user,
+		Holds: r.Form["hold"], seen: text("seen"), warned: strings.Join(r.Form["warned"], " "), mix: text("mix"),
+		later: text("later"), uncounted: text("uncounted") != "", by: user,
 	}
 	f.shown, _ = strconv.Atoi(text("shown")) // zero matches no list
 	f.until, _ = strconv.ParseInt(text("until"), 10, 64)
@@ -166,9 +170,10 @@ func (f form) expected() int {
 	return len(f.Holds)
 }
 
-// missing returns how many of those aren't in a selection. It is negative if that has more.
-func (f form) missing(s *explain.Selection) int {
-	return s.Unaccounted(f.expected() - s.Impossible - s.WasStopped)
+// isUnderWay reports whether a list's form comes back with an error, and still refers to the requests
+// that the operator saw when they chose the decision.
+func (f form) isUnderWay() bool {
+	return f.Error != "" && !f.outdated && f.Decision != explain.CheckNow
 }
 
 // validateScope checks the choice of requests in a list. To confirm a bulk decision, the operator
@@ -184,23 +189,17 @@ func (f *form) validateScope() {
 }
 
 // checkSelection reports whether to apply a list's decision. If not, the form says why.
-//
-// A verdict on holds needs all of them as the operator saw them. A cancellation takes what it can
-// still get, because a batch that is being sent shrinks every second.
 func (f *form) checkSelection(s *explain.Selection) bool {
 	f.selection = s
-	hasChanged := s.Theirs() > 0 || s.Changed > 0 || f.missing(s) != 0
-	if f.Decision == explain.Cancel {
-		hasChanged = (hasChanged && s.Ready()+s.Yours == 0) || f.missing(s) < 0
-	}
+	isApproved := s.Approve(f.expected() - s.Impossible - s.WasStopped) // The form has counted those too.
 
-	switch news := strings.Join(s.Explain(f.missing(s)), " "); {
+	switch news := strings.Join(s.News(), " "); {
 	case f.Decision == explain.CheckNow: // A check is harmless.
 		return f.Error == ""
 	case s.Yours > 0 && s.Ready() == 0: // The form was submitted twice, and the operator sees only this answer.
 		*f = form{Notice: news}
 		return false
-	case hasChanged:
+	case !isApproved:
 		f.refuseOutdated(s.Ready(), news)
 	}
 
@@ -210,6 +209,10 @@ func (f *form) checkSelection(s *explain.Selection) bool {
 		if f.mix != s.Mix.String() {
 			f.invalid("scope", "The requests failed in different ways. Choose one failure below, or save again if the decision is right for all of them.")
 		}
+	}
+	if !f.outdated && !s.Later.Names.AreIn(f.later) {
+		f.Later = s.Later
+		f.invalid("scope", "Other requests will be sent afterward. Read the new warning, then save again.")
 	}
 	return f.Error == ""
 }

@@ -80,6 +80,7 @@ type jobView struct {
 	Request *requestView
 	Steps   []stepView
 	Choices []explain.Choice
+	Later   explain.Names // what the job sends after the request
 	Form    form
 }
 
@@ -129,6 +130,7 @@ func newJobView(fr frame, t *explain.Timeline, f form, hide bool) *jobView {
 	subject := t.Subject()
 	if subject != nil {
 		v.Request = newRequestView(subject, hide)
+		v.Later = t.LaterThan(subject).Names
 	}
 	for _, step := range explain.StepsOf(t) {
 		s := stepView{Step: step, Body: responseText(step.Response, hide)}

@@ -32,6 +32,7 @@ func (srv *server) list(w http.ResponseWriter, r *http.Request, f form) error {
 			return err
 		}
 		v.fill(listing, srv.rows(listing.Rows))
+		srv.preview(ctx, v)
 		srv.show(w, r, f.httpStatus(), "list", v)
 		return nil
 	}
@@ -45,6 +46,7 @@ func (srv *server) list(w http.ResponseWriter, r *http.Request, f form) error {
 			return
 		}
 		v.fill(listing, srv.rows(listing.Rows))
+		srv.preview(ctx, v)
 	})
 	srv.stream(w, r, f.httpStatus(), "list", v)
 	return nil
@@ -75,6 +77,9 @@ type listView struct {
 	Choices  []explain.Choice
 	CanCheck bool
 	InDoubt  bool // a row on this page may have reached its service
+
+	Batch     *explain.Selection // the dry run for the whole list; nil if there is none
+	Uncounted bool               // the form needs one before it can apply to the whole list
 }
 
 func newListView(fr frame, r *http.Request, q explain.Query, o *explain.Overview, f form) *listView {
@@ -83,7 +88,7 @@ func newListView(fr frame, r *http.Request, q explain.Query, o *explain.Overview
 		Services: o.Services(), Reasons: explain.HoldReasons(), OfHolds: q.SelectsHolds(), Form: f, query: q, groups: o.Groups(q),
 	}
 	v.Notice = f.Notice
-	for _, name := range []string{"older", "order"} {
+	for _, name := range []string{"since", "older", "order"} {
 		if value := r.FormValue(name); value != "" {
 			v.Query.Set(name, value)
 		}
@@ -111,7 +116,7 @@ func (v *listView) fill(l *explain.Listing, rows []row) {
 	// when they chose it. With this page's time, it would carry over to newer ones. That goes for
 	// either scope, because the typo may be that they forgot to choose all.
 	v.Shown = v.Count
-	if f := v.Form; f.Error != "" && !f.outdated && f.Decision != explain.CheckNow {
+	if f := v.Form; f.isUnderWay() {
 		v.Shown = f.shown
 		v.Until = f.until
 	}
@@ -187,6 +192,14 @@ func (v *listView) offerChoices(timelines []*explain.Timeline, rows []row) {
 				"Any that may have reached the service are stopped, and stay on hold until it is known whether they took effect.",
 		})
 	}
+}
+
+// LaterShown returns the later requests of which the form warns, for [explain.Names.AreIn].
+func (v *listView) LaterShown() string {
+	if v.Batch == nil {
+		return v.Form.Later.Names.Seen()
+	}
+	return strings.TrimSpace(v.Form.Later.Names.Seen() + " " + v.Batch.Later.Names.Seen())
 }
 
 // MixIsPartial reports whether the list has rows that Mix doesn't count.

@@ -58,7 +58,7 @@ func TestPartlyDone(t *testing.T) {
 
 func TestNoFilterIsDropped(t *testing.T) {
 	d := filled(t, 5)
-	for _, path := range []string{"/find?state=paid", "/find?target=bnak", "/find?since=monday", "/find?text=a&reason=unsafe_retry", "/list?since=7d", "/export?text=a"} {
+	for _, path := range []string{"/find?state=paid", "/find?target=bnak", "/find?since=monday", "/find?text=a&reason=unsafe_retry", "/list?until=7d", "/list?since=monday", "/list?action=pya", "/find?action=pya", "/export?text=a"} {
 		status, _ := ask(t, d, path, nil)
 		require.GreaterOrEqual(t, status, http.StatusBadRequest, path)
 	}

@@ -98,6 +98,8 @@ func (srv *server) showingErrors(serve func(http.ResponseWriter, *http.Request) 
 			shown = &problem{http.StatusNotFound, "Job not found", "This page needs the complete job ID. Use “Find” to search for part of one. A job that ended long ago may have been deleted."}
 		case errors.Is(err, explain.ErrUnknownTarget):
 			shown = &problem{http.StatusNotFound, "Target not found", explain.Plain(err.Error())}
+		case errors.Is(err, explain.ErrUnknownAction):
+			shown = &problem{http.StatusNotFound, "Action not found", explain.Plain(err.Error())}
 		default:
 			srv.Logger.WarnContext(r.Context(), "log unavailable", "error", err)
 			shown = unreadableLog(r, err)

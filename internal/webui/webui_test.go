@@ -84,7 +84,7 @@ func TestListWrongFilter(t *testing.T) {
 	d := filled(t, 5)
 	for path, want := range map[string]string{
 		"/list?target=bnak": `the services are [bank ledger`, "/export?target=bnak": `unknown target "bnak"`, "/list?state=expired": "unknown state",
-		"/list?reason=unsafe_retri": "unsafe_retry", "/list?older=old": "such as 24h", "/find?decided=night": "such as 12h",
+		"/list?reason=unsafe_retri": "unsafe_retry", "/list?older=old": "such as 12h", "/find?decided=night": "such as 12h",
 	} {
 		status, page := ask(t, d, path, nil)
 		require.GreaterOrEqual(t, status, http.StatusBadRequest, path)

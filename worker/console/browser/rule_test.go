@@ -203,3 +203,23 @@ func TestWithdrawBatch(t *testing.T) {
 	d.work(n)
 	require.EqualValues(t, 3, d.sends.Load())
 }
+
+func TestCancelBadRelease(t *testing.T) {
+	d := newDesk(t)
+	d.enqueue(3, "payout", "paid")
+	do(t, d.ctx, chromedp.EmulateViewport(1280, 900), chromedp.Navigate(d.page+"list?state=active"), chromedp.SendKeys(chromedp.CSS("[name=action]"), "payout"),
+		chromedp.SendKeys(chromedp.CSS("[name=since]"), time.Now().UTC().Add(-time.Hour).Format("2006-01-02 15:04")))
+	submit(t, d.ctx, ".filter button")
+	require.Regexp(t, `By action: payout \(3\)\..* 3 later requests will still be sent.* By action: paid \(3\)`, d.text())
+
+	do(t, d.ctx, chromedp.Click(chromedp.CSS("[value=all]")), chromedp.SendKeys(chromedp.CSS("[name=count]"), "3"))
+	choose(t, d.ctx, "cancel")
+	picture(t, d.ctx, "bad-release")
+	d.work(1)
+	d.save()
+	require.Contains(t, d.text(), "2 requests canceled, 1 stopped")
+
+	do(t, d.ctx, chromedp.Navigate(d.page+"job?id=p0"))
+	require.Contains(t, d.text(), "The request was stopped")
+	picture(t, d.ctx, "stopped")
+}

@@ -1,0 +1,85 @@
+package explain
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/intentlog/intentlog/internal/duration"
+)
+
+// Period is the span of time in which requests were recorded, as an operator has typed it. Each end
+// is a date, a time or an age, and may be empty.
+type Period struct{ Since, Older string }
+
+// Within returns the query for the requests of a period. Its ages count from now.
+func (q Query) Within(p Period, now time.Time) (Query, error) {
+	since, sinceErr := parseSince(p.Since, now)
+	before, olderErr := parseMoment("older", p.Older, now, 0)
+	if _, isTime := parseTime(Trim(p.Older), 0); isTime {
+		before = before.Add(-time.Nanosecond) // A period that begins at that time has none of this one's requests.
+	} else if before.Equal(now) {
+		olderErr = errors.New("invalid older: the age must be more than zero")
+	}
+
+	q.Since = since
+	q.Before = before
+	if !before.IsZero() && since.After(before) {
+		return q, errors.New("since is later than older, so nothing would match: swap them")
+	}
+	return q, errors.Join(sinceErr, olderErr)
+}
+
+// IsMoment reports whether a text can be an end of a [Period].
+func IsMoment(text string) bool {
+	at, _ := parseMoment("", text, time.Now(), 0) // It is zero after an error.
+	return !at.IsZero()
+}
+
+// parseSince parses the start of a period. One in the future is usually a local time, and would
+// match nothing, which looks like good news.
+func parseSince(text string, now time.Time) (time.Time, error) {
+	const clockError = time.Minute
+	since, err := parseMoment("since", text, now, 0)
+	if since.After(now.Add(clockError)) {
+		return time.Time{}, fmt.Errorf("since %.40q is later than %s, so nothing would match: give the time in UTC", Trim(text), Clock(now, since))
+	}
+	return since, err
+}
+
+// ParseInstant parses a time of day with its date, in UTC unless it has an offset.
+func ParseInstant(text string) (_ time.Time, ok bool) {
+	text = strings.TrimSuffix(strings.ToUpper(strings.Join(strings.Fields(Trim(text)), " ")), " UTC")
+	for _, layout := range []string{time.RFC3339, "2006-01-02T15:04Z07:00", "2006-01-02T15:04:05", "2006-01-02T15:04"} {
+		if at, err := time.Parse(layout, strings.Replace(text, " ", "T", 1)); err == nil {
+			return at, true
+		}
+	}
+	return time.Time{}, false
+}
+
+// parseMoment parses a date in UTC, a time or an age. intoDay is the time of day that a date stands
+// for, so that a period can include its last day.
+func parseMoment(name, text string, now time.Time, intoDay time.Duration) (time.Time, error) {
+	text = Trim(text)
+	if text == "" {
+		return time.Time{}, nil
+	}
+	if at, isTime := parseTime(text, intoDay); isTime {
+		return at, nil
+	}
+	if age, err := duration.Parse(text); err == nil {
+		return now.Add(-age), nil
+	}
+	return time.Time{}, fmt.Errorf("invalid %s %.40q: use a date or a time in UTC, such as 2026-12-17 or 2026-12-17 14:05, or an age, such as 12h or 7d", name, text)
+}
+
+// parseTime parses a date or a time, which is in UTC unless it has an offset. intoDay is as for
+// parseMoment.
+func parseTime(text string, intoDay time.Duration) (_ time.Time, isTime bool) {
+	if day, err := time.Parse(time.DateOnly, text); err == nil {
+		return day.Add(intoDay), true
+	}
+	return ParseInstant(text)
+}
