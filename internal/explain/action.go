@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
+	"time"
 
 	"github.com/intentlog/intentlog/internal/ids"
 	"github.com/intentlog/intentlog/store"
@@ -21,6 +23,20 @@ func matchesName(pattern, action string) bool {
 		return strings.HasPrefix(name, prefix)
 	}
 	return pattern == "" || pattern == name
+}
+
+// actionFilter selects actions by their name, and by the time since which they were recorded.
+type actionFilter struct {
+	name  string // as for matchesName
+	since time.Time
+}
+
+// mayMatch reports whether a job with these events may have a row for the filter. That is much
+// faster than building the job's timeline.
+func (f actionFilter) mayMatch(records []store.Record) bool {
+	return f == actionFilter{} || slices.ContainsFunc(records, func(r store.Record) bool {
+		return matchesName(f.name, r.ActionID) && !time.UnixMilli(r.CommitMS).Before(f.since)
+	})
 }
 
 // checkAction returns [ErrUnknownAction] unless the pattern selects an action of the log. A

@@ -102,7 +102,7 @@ func (b *batch) visitOthers(ctx context.Context, log store.WorkerStore, isWorthR
 	wider := Query{State: AnyState, Target: q.Target, Job: q.Job, Action: q.Action, Since: q.Since, Before: q.Before}
 	return wider.eachBatch(ctx, log, func(entries []store.Entry) error {
 		entries = slices.DeleteFunc(entries, func(e store.Entry) bool { return b.visited[e.Job] || e.Events <= eventsOfRequest || !isWorthReading(e) })
-		return eachRead(ReadEntries(ctx, log, entries), b.visit)
+		return eachRead(q.readEntries(ctx, log, entries), b.visit)
 	})
 }
 

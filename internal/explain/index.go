@@ -143,11 +143,16 @@ func (q Query) Entries(ctx context.Context, log store.WorkerStore, limit int) (e
 
 // ReadEntries is like [ReadAll], but takes index entries.
 func ReadEntries(ctx context.Context, log store.WorkerStore, entries []store.Entry) []*Timeline {
+	return Query{}.readEntries(ctx, log, entries)
+}
+
+// readEntries is like [ReadEntries], but may treat a job as missing if it has no row for the query.
+func (q Query) readEntries(ctx context.Context, log store.WorkerStore, entries []store.Entry) []*Timeline {
 	jobs := make([]string, len(entries))
 	for i, e := range entries {
 		jobs[i] = e.Job
 	}
-	timelines := ReadAll(ctx, log, jobs...)
+	timelines := readAll(ctx, log, actionFilter{q.Action, q.Since}, jobs)
 	noSchedule := !HasSchedule(log)
 	for i, t := range timelines {
 		t.entry = entries[i]
@@ -186,5 +191,5 @@ func (q Query) Each(ctx context.Context, log store.WorkerStore, fn func(*Timelin
 // eachJob calls fn for every job that may have rows for the query. It ignores q.After.
 func (q Query) eachJob(ctx context.Context, log store.WorkerStore, fn func(*Timeline) error) error {
 	q.After = Cursor{}
-	return q.eachBatch(ctx, log, func(entries []store.Entry) error { return eachRead(ReadEntries(ctx, log, entries), fn) })
+	return q.eachBatch(ctx, log, func(entries []store.Entry) error { return eachRead(q.readEntries(ctx, log, entries), fn) })
 }

@@ -155,7 +155,7 @@ func (q Query) placeByScan(ctx context.Context, log store.WorkerStore, n int, la
 		}
 		passed += len(entries)
 
-		return eachRead(ReadEntries(ctx, log, toRead), func(t *Timeline) error {
+		return eachRead(q.readEntries(ctx, log, toRead), func(t *Timeline) error {
 			for i, row := range all.rowsOf(t) {
 				failure := row.Failure()
 				l.Mix.add(failure, t.ID)

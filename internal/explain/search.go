@@ -129,7 +129,7 @@ func eachDecided(ctx context.Context, log store.WorkerStore, since time.Time, fn
 // matchesIn returns how well the text matches each action of a job, by its ID. The entry for "" is
 // for the job itself, and applies to all of its actions.
 func (s Search) matchesIn(m *matcher, h *store.History) map[string]match {
-	if len(h.Records) == 0 || !strings.Contains(h.Job, s.Job) || !slices.ContainsFunc(h.Records, s.maySelect) {
+	if len(h.Records) == 0 || !strings.Contains(h.Job, s.Job) || !(actionFilter{s.Action, s.Since}).mayMatch(h.Records) {
 		return nil
 	}
 
@@ -159,11 +159,6 @@ func (s Search) matchesIn(m *matcher, h *store.History) map[string]match {
 		note("", inResults)
 	}
 	return matches
-}
-
-// maySelect reports whether an event may belong to a result, going by its action and its time.
-func (s Search) maySelect(r store.Record) bool {
-	return matchesName(s.Action, r.ActionID) && !time.UnixMilli(r.CommitMS).Before(s.Since)
 }
 
 // matchEvent looks for the text in an event. It skips the log's own IDs and digests, in which a text

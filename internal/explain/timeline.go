@@ -118,6 +118,11 @@ const batchSize = 200
 // ReadAll reads jobs by ID, and returns their timelines in the same order. If a job can't be read,
 // its timeline's Err is set.
 func ReadAll(ctx context.Context, log store.WorkerStore, jobs ...string) []*Timeline {
+	return readAll(ctx, log, actionFilter{}, jobs)
+}
+
+// readAll is like ReadAll, but may treat a job as missing if it doesn't pass the filter.
+func readAll(ctx context.Context, log store.WorkerStore, only actionFilter, jobs []string) []*Timeline {
 	all := make([]*Timeline, len(jobs))
 	var histories []store.History
 	if browser := storeadmin.Of(log); browser.ViewAll != nil && len(jobs) > 1 {
@@ -132,6 +137,11 @@ func ReadAll(ctx context.Context, log store.WorkerStore, jobs ...string) []*Time
 	readers, untilTimeout := errgroup.WithContext(ctx)
 	readers.SetLimit(8) // about the size of a store's connection pool
 	for i, job := range jobs {
+		if histories != nil && !only.mayMatch(histories[i].Records) {
+			all[i] = &Timeline{ID: job, Job: &history.Job{ID: job}, Err: ErrNoJob, unread: true}
+			continue
+		}
+
 		readers.Go(func() error {
 			switch {
 			case histories != nil:
