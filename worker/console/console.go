@@ -1,7 +1,8 @@
 // Package console provides a web UI in which operators review and resolve holds: requests that
 // intentlog has paused because it can't safely continue, for example when a payment may or may not
 // have gone through. The console also shows pending requests and open circuit breakers, and lets
-// operators cancel unsent requests and give up jobs that will never finish.
+// operators cancel unsent requests, stop those that may have arrived, and give up jobs that will
+// never finish.
 //
 // Mount the handler in the program that runs the worker, at a path that ends with a slash:
 //

@@ -184,8 +184,8 @@ func TestScreenshot(t *testing.T) {
 	}))
 	require.Error(t, err)
 	theme(t, ctx, "light")
-	do(t, ctx, chromedp.EmulateViewport(1152, 1040), chromedp.Navigate(page+"job?id=invoice-20817"))
-	require.Equal(t, 3, eval[int](t, ctx, `document.querySelectorAll(".choice").length`))
+	do(t, ctx, chromedp.EmulateViewport(1152, 1160), chromedp.Navigate(page+"job?id=invoice-20817"))
+	require.Equal(t, 4, eval[int](t, ctx, `document.querySelectorAll(".choice").length`))
 	require.True(t, eval[bool](t, ctx, `document.querySelector(".decide").getBoundingClientRect().bottom < innerHeight`))
 	if *update {
 		screenshot, err := chromedp.Run(ctx, chromedp.CaptureScreenshot())
