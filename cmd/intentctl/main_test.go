@@ -26,7 +26,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	testscript.Main(m, map[string]func(){"intentctl": main, "billing": billing})
+	testscript.Main(m, map[string]func(){"intentctl": main, "billing": billing, "invoicing": invoicing})
 }
 
 // TestScripts runs the scripts in testdata. Besides intentctl, they can run

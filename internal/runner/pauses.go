@@ -144,7 +144,8 @@ func (w *pauseWatcher) unpark(ctx context.Context, ended, lasting history.Pauses
 
 		age := e.Due.Sub(e.Since) - e.Wait // by the store's clock
 		calls.Go(func() error { return w.Log.Postpone(ctx, e.Job, e.Events, -age) })
-		if count++; count%(8*perTarget) == 0 { // The first jobs needn't wait for a large backlog.
+		count++
+		if count%(8*perTarget) == 0 { // The first jobs needn't wait for a large backlog.
 			w.wakeSenders()
 		}
 	})
