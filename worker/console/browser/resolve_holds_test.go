@@ -118,8 +118,8 @@ func (w *world) group(t *testing.T, service, title string) {
 	do(t, w.ctx, chromedp.Navigate(link))
 }
 
-// TestNight walks through situations in which an operator could cause a duplicate payment.
-func TestNight(t *testing.T) {
+// eachStore runs a test on SQLite and on PostgreSQL.
+func eachStore(t *testing.T, test func(*testing.T, store.WorkerStore)) {
 	for name, open := range map[string]func(*testing.T) (store.WorkerStore, error){
 		"sqlite": func(t *testing.T) (store.WorkerStore, error) {
 			return sqlitestore.Open(t.Context(), filepath.Join(t.TempDir(), "intents.db"), nil)
@@ -134,27 +134,34 @@ func TestNight(t *testing.T) {
 			log, err := open(t)
 			require.NoError(t, err)
 			t.Cleanup(func() { log.Close() })
-			w := newWorld(t, log)
-			for _, c := range []struct {
-				name string
-				run  func(*world, *testing.T)
-			}{
-				{"clues", (*world).testClues},
-				{"hold_changed", (*world).testNews},
-				{"two_tabs", (*world).testTabs},
-				{"check", (*world).testCheck},
-				{"similar_groups", (*world).testGroups},
-				{"list_changed", (*world).testStale},
-				{"find", (*world).testFind},
-				{"cancel", (*world).testCancel},
-				{"keyboard", (*world).testKeyboard},
-				{"password", (*world).testPassword},
-				{"no_all_clear", (*world).testAllClear},
-			} {
-				t.Run(c.name, func(t *testing.T) { c.run(w, t) })
-			}
+			test(t, log)
 		})
 	}
+}
+
+// TestNight walks through situations in which an operator could cause a duplicate payment.
+func TestNight(t *testing.T) {
+	eachStore(t, func(t *testing.T, log store.WorkerStore) {
+		w := newWorld(t, log)
+		for _, c := range []struct {
+			name string
+			run  func(*world, *testing.T)
+		}{
+			{"clues", (*world).testClues},
+			{"hold_changed", (*world).testNews},
+			{"two_tabs", (*world).testTabs},
+			{"check", (*world).testCheck},
+			{"similar_groups", (*world).testGroups},
+			{"list_changed", (*world).testStale},
+			{"find", (*world).testFind},
+			{"cancel", (*world).testCancel},
+			{"keyboard", (*world).testKeyboard},
+			{"password", (*world).testPassword},
+			{"no_all_clear", (*world).testAllClear},
+		} {
+			t.Run(c.name, func(t *testing.T) { c.run(w, t) })
+		}
+	})
 }
 
 func (w *world) testClues(t *testing.T) {
