@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"net/http"
+	"net/http/httptest"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -75,6 +77,8 @@ func TestPausedCallIsSentAfterResume(t *testing.T) {
 		require.False(t, requirePaused(t, s.order("kept")).MayHaveArrived)
 		requirePaused(t, s.order("kept"))
 		requirePaused(t, s.order("withdrawn"))
+		_, err := recovery.Send(t.Context(), s.log, charge.WithAction("kept", "next"), s.target, nil)
+		require.Equal(t, "kept/next", requirePaused(t, err).Waiting)
 		require.Zero(t, time.Since(begun))
 		require.NoError(t, recovery.Cancel(t.Context(), s.log, "withdrawn", "charge", badRelease))
 
@@ -131,6 +135,29 @@ func TestPauseBeginsDuringCall(t *testing.T) {
 			s.resumeTarget("*")
 			s.start()
 			s.requirePaidWithin(2*time.Minute, []string{"order"})
+		})
+	}
+}
+
+func TestPauseBeginsDuringDial(t *testing.T) {
+	for _, usesWorker := range []bool{false, true} {
+		t.Run(fmt.Sprint("Worker=", usesWorker), func(t *testing.T) {
+			t.Parallel()
+			var requests atomic.Int32
+			server := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { requests.Add(1) }))
+			defer server.Close()
+
+			s := newShop(t)
+			s.usesWorker = usesWorker
+			s.target.Base = server.URL
+			s.target.Transport = &http.Transport{DialContext: func(ctx context.Context, network, address string) (net.Conn, error) {
+				s.pauseTarget("*")
+				return new(net.Dialer).DialContext(ctx, network, address)
+			}}
+
+			require.False(t, requirePaused(t, s.order("order")).MayHaveArrived)
+			require.NotContains(t, s.eventTypes("order"), store.HoldUnknown)
+			require.Zero(t, requests.Load())
 		})
 	}
 }

@@ -183,7 +183,7 @@ func (e *Engine) Record(ctx context.Context, in intent.Intent, svc *Service) (_ 
 		case j.madeClaim(): // An unacknowledged append was stored after all.
 			return nil
 		case a != nil:
-			before = new(Recorded(j.state, a))
+			before = new(j.withPause(ctx, a))
 			return svc.checkRepeated(ctx, a, want)
 		case invalid != nil:
 			return decide.Mark(invalid, intentlog.ErrNoEffect)
@@ -194,7 +194,7 @@ func (e *Engine) Record(ctx context.Context, in intent.Intent, svc *Service) (_ 
 		case j.state.Blocker() != nil:
 			return Recorded(j.state, j.state.Blocker()).blocking(in.Action).Err()
 		case open != nil:
-			return Recorded(j.state, open).blocking(in.Action).Err()
+			return j.withPause(ctx, open).blocking(in.Action).Err()
 		}
 
 		if err := svc.checkKeyUnused(j.state, want.Request); err != nil {
@@ -202,11 +202,6 @@ func (e *Engine) Record(ctx context.Context, in intent.Intent, svc *Service) (_ 
 		}
 		return actionError(in.Action, j.appendRequest(ctx, ctx, in.Target, request))
 	})
-	if err == nil && before != nil && before.AutoResolves && j.state.Idle() {
-		if pause, _ := e.pauseOf(ctx, in.Target); pause != nil { // Without it, the outcome is still true.
-			before.explainPause(pause)
-		}
-	}
 	if err != nil || before != nil {
 		return nil, before, err
 	}

@@ -198,7 +198,10 @@ func (c *Claim) sendHTTP(ctx context.Context, svc *Service, outgoing httpcall.Ou
 		return decide.NotSent(receipt.ReasonUnreachable, err)
 	}
 
-	result, redirect := svc.send(ctx, prepared, c.Request)
+	result, redirect := c.s.sendUnlessPaused(ctx, svc, prepared, c.Request)
+	if result == nil {
+		return decide.NotSent(receipt.ReasonUnreachable, cmp.Or(c.s.checkPause(ctx), errPaused))
+	}
 	if redirect != nil {
 		// A claim follows no redirect. If this one counted as unsent, recovery would repeat it
 		// whatever the contract says.

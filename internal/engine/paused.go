@@ -5,12 +5,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/url"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/intentlog/intentlog/internal/backoff"
 	"github.com/intentlog/intentlog/internal/decide"
 	"github.com/intentlog/intentlog/internal/history"
+	"github.com/intentlog/intentlog/internal/httpcall"
 	"github.com/intentlog/intentlog/internal/ids"
 	"github.com/intentlog/intentlog/receipt"
 )
@@ -73,6 +76,28 @@ func withPauseCheck(confirm, check func() error) error {
 	}
 }
 
+// sendUnlessPaused is like [Service.send], but checks for a pause once more when the request has a
+// connection. It returns a nil result if that check has kept the request from being sent.
+func (s *resolver) sendUnlessPaused(ctx context.Context, svc *Service, p *httpcall.Prepared, r receipt.Request) (*decide.Result, *url.URL) {
+	var wasRefused atomic.Bool
+	if p != nil {
+		p.OnlyIf = func() error {
+			pause, err := s.engine.pauseOf(ctx, r.Intent.Target)
+			if pause != nil {
+				wasRefused.Store(true)
+				return errPaused
+			}
+			return err
+		}
+	}
+
+	result, redirect := svc.send(ctx, p, r)
+	if wasRefused.Load() && result.Is(decide.Unprocessed) {
+		return nil, nil
+	}
+	return result, redirect
+}
+
 // leavePaused records the call's last response, or gives its grant back.
 func (s *resolver) leavePaused(ctx context.Context) error {
 	a := s.journal.state.Action(s.action)
@@ -121,6 +146,18 @@ func (s *resolver) parkedFor(a *history.Action) time.Duration {
 		wait = min(wait, max(f.Expires.Sub(f.Now), 0))
 	}
 	return wait
+}
+
+// withPause is like [Recorded], but says so if the action only waits for a pause to end.
+func (j *journal) withPause(ctx context.Context, a *history.Action) Outcome {
+	out := Recorded(j.state, a)
+	if !out.AutoResolves || !j.state.Idle() {
+		return out
+	}
+	if pause, _ := j.engine.pauseOf(ctx, a.Target()); pause != nil { // Without it, the outcome is still true.
+		out.explainPause(pause)
+	}
+	return out
 }
 
 // explainPause makes the outcome of an open action say that it waits for a pause to end.

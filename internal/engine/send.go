@@ -84,8 +84,9 @@ func (s *resolver) send(ctx context.Context, a *history.Action) error {
 	}
 
 	permit.Use()
-	result := s.transmit(ctx, a, prepared)
-	feedback = s.feedbackOf(a, result)
+	if result := s.transmit(ctx, a, prepared); result != nil {
+		feedback = s.feedbackOf(a, result)
+	}
 	return nil
 }
 
@@ -311,7 +312,8 @@ func (s *resolver) mayBegin(a *history.Action) bool {
 	return s.journal.hasClaim() && s.journal.hasUnusedGrant(a) && !a.NeedsTerms
 }
 
-// transmit hands the request to the service, and notes the result.
+// transmit hands the request to the service, and notes the result. That is nil if a pause has begun
+// while the request was waiting for a connection.
 func (s *resolver) transmit(ctx context.Context, a *history.Action, prepared *httpcall.Prepared) *decide.Result {
 	request := s.request(a)
 	ctx, detach := s.engine.requestContext(ctx)
@@ -322,8 +324,12 @@ func (s *resolver) transmit(ctx context.Context, a *history.Action, prepared *ht
 	// before there is one, and whatever is recorded then must not say that nothing was sent.
 	usedBefore := s.journal.usedGrant
 	s.journal.usedGrant = a.Grant
-	result, redirect := s.svc.send(ctx, prepared, request)
+	result, redirect := s.sendUnlessPaused(ctx, s.svc, prepared, request)
 	s.journal.usedGrant = usedBefore // There is a result now, so noteResponse decides.
+	if result == nil {
+		endSpan(nil)
+		return nil
+	}
 	s.noteResponse(a.Grant, result)
 	s.noteAttempt(result, redirect)
 

@@ -36,6 +36,8 @@ type Outgoing struct {
 
 // Prepared is a request with its credentials, ready for one call of [Service.Send].
 type Prepared struct {
+	OnlyIf func() error // see [wire.Sending.OnlyIf]; may be nil
+
 	req     *http.Request
 	body    *bytes.Reader // the reader behind req.Body; see [wire.Sending.Identify]
 	client  *Client
@@ -159,6 +161,7 @@ func (s *Service) Send(ctx context.Context, p *Prepared, r receipt.Request) (res
 	}
 	sending.Identify(KeyHeader(s.Contract), p.body)
 	sending.BeginBy(p.beginBy)
+	sending.OnlyIf(p.OnlyIf)
 	if p.hideKey {
 		sending.HideKeys()
 	}

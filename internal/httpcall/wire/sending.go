@@ -19,8 +19,8 @@ var ErrResend = errors.New("the transport was stopped from sending a second requ
 var ErrLate = errors.New("the request expired before it had a connection")
 
 // A Sending watches one request from [Begin] to [Sending.End]. Call [Sending.Identify],
-// [Sending.HideKeys], [Sending.BeginBy] and [Sending.ExpectNoDumps], if at all, before the
-// transport gets the request.
+// [Sending.HideKeys], [Sending.BeginBy], [Sending.OnlyIf] and [Sending.ExpectNoDumps], if at all,
+// before the transport gets the request.
 //
 // For each attempt to send a request, net/http calls these trace hooks, in this order:
 //
@@ -43,10 +43,11 @@ var ErrLate = errors.New("the request expired before it had a connection")
 // [Sending.forgetOtherRequest]. And it may dump the request for a log, which calls the hooks
 // without sending anything: see [isCalledByDump].
 type Sending struct {
-	req     *http.Request // a copy whose context carries the hooks
-	cancel  context.CancelCauseFunc
-	beginBy time.Time // zero if there is no limit
-	noDumps bool      // see [Sending.ExpectNoDumps]
+	req       *http.Request // a copy whose context carries the hooks
+	cancel    context.CancelCauseFunc
+	beginBy   time.Time    // zero if there is no limit
+	isAllowed func() error // see [Sending.OnlyIf]
+	noDumps   bool         // see [Sending.ExpectNoDumps]
 
 	// mu guards the remaining fields, because the transport may call the hooks from any goroutine.
 	mu       sync.Mutex
@@ -60,8 +61,8 @@ type Sending struct {
 
 	guessLackedKey bool // If the last of those was ours, the transport had removed its key.
 
-	stopped       bool // stopIfNotAllowed has canceled the request, as a resend or as too late.
-	unsentAndLate bool // It was too late, and no part of it can have reached the server.
+	stopped       bool  // stopIfNotAllowed has canceled the request, as a resend or as too late.
+	unsentBecause error // Why it was too late, if no part of it can have reached the server.
 }
 
 // progress is how far the request has got, over all of the transport's attempts.
@@ -130,6 +131,10 @@ func (s *Sending) HideKeys() {
 // and fetching a token can each outlast an intent's expiry. The zero time sets no limit.
 func (s *Sending) BeginBy(t time.Time) { s.beginBy = t }
 
+// OnlyIf stops the request if isAllowed returns an error once the request has a connection, which
+// can take just as long. The transport may call it from any goroutine. It may be nil.
+func (s *Sending) OnlyIf(isAllowed func() error) { s.isAllowed = isAllowed }
+
 // ExpectNoDumps declares that the transport never dumps a request. That saves two walks of the call
 // stack.
 func (s *Sending) ExpectNoDumps() { s.noDumps = true }
@@ -156,8 +161,8 @@ func (s *Sending) Failed(err error) (unsent bool, _ error) {
 	s.forgetOtherRequest()
 
 	switch {
-	case s.unsentAndLate:
-		return s.guessed == 0, ErrLate
+	case s.unsentBecause != nil:
+		return s.guessed == 0, s.unsentBecause
 	case err == nil:
 		err = errors.New("the transport returned neither a response nor an error")
 	case s.stopped && !errors.Is(err, ErrResend):
@@ -187,11 +192,16 @@ func (s *Sending) onGetConn(string) {
 
 	s.noteAttempt()
 	if !s.isDumping {
-		s.stopIfNotAllowed()
+		s.stopIfNotAllowed(nil)
 	}
 }
 
 func (s *Sending) onGotConn(info httptrace.GotConnInfo) {
+	var refusal error
+	if s.isAllowed != nil {
+		refusal = s.isAllowed() // It may block, so mu isn't held.
+	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
@@ -199,7 +209,7 @@ func (s *Sending) onGotConn(info httptrace.GotConnInfo) {
 	if !s.isDumping {
 		s.progress.connected = true
 		s.conn = connection{Conn: info.Conn}
-		s.stopIfNotAllowed()
+		s.stopIfNotAllowed(refusal)
 	}
 }
 
@@ -217,19 +227,24 @@ func (s *Sending) noteAttempt() {
 	s.isTraced = true
 }
 
-// stopIfNotAllowed cancels the attempt that is starting, if it would be a resend or is too late.
+// stopIfNotAllowed cancels the attempt that is starting, if it would be a resend or is too late,
+// or if there is a refusal.
 //
 // Canceling is enough for HTTP/2, which checks the context before it writes any header. HTTP/1 may
 // start writing regardless, so [Sending.onHeaderField] also closes its connection.
-func (s *Sending) stopIfNotAllowed() {
+func (s *Sending) stopIfNotAllowed(refusal error) {
+	if !s.beginBy.IsZero() && !time.Now().Before(s.beginBy) {
+		refusal = ErrLate
+	}
+
 	switch {
 	case s.progress.writes > 0:
 		s.stopped = true
 		s.cancel(ErrResend)
-	case !s.beginBy.IsZero() && !time.Now().Before(s.beginBy):
+	case refusal != nil:
 		s.stopped = true
-		s.unsentAndLate = true
-		s.cancel(ErrLate)
+		s.unsentBecause = refusal
+		s.cancel(refusal)
 	}
 }
 
@@ -257,7 +272,7 @@ func (s *Sending) onHeaderField(name string, values []string) {
 	}
 	if !s.conn.closed {
 		// If the request was stopped, the transport has ignored that, and is sending it anyway.
-		s.unsentAndLate = false
+		s.unsentBecause = nil
 	}
 
 	s.identity.noteHeader(name, values)
