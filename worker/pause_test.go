@@ -130,6 +130,28 @@ func TestBacklogStartsWhenPauseEnds(t *testing.T) {
 	}
 }
 
+func TestResumeLeavesTargetToItsWorkers(t *testing.T) {
+	const jobs = 300
+	synctest.Test(t, func(t *testing.T) {
+		st := memstore.New(nil)
+		svc := &fakeService{}
+		target := svc.target(keysForDay)
+		target.PerSecond = 100
+		w := open(t, st.Reopen(), "w", target)
+		other := open(t, st.Reopen(), "other", intentlog.Target{}, func(o *worker.Options) { o.Targets = nil })
+		pauseBank(t, st, time.Time{})
+		enqueueCharges(t, w, jobs)
+		startRun(t, other)
+		startRun(t, w)
+
+		time.Sleep(10 * time.Minute)
+		resumeBank(t, st)
+		time.Sleep(10 * time.Second)
+		require.Equal(t, jobs, svc.sent())
+		require.Zero(t, countEvents(t, st, store.HoldUnknown))
+	})
+}
+
 func TestPauseEndsRetries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		st := memstore.New(nil)
@@ -165,7 +187,7 @@ func TestPauseAndStopEndAtLeastOnce(t *testing.T) {
 		time.Sleep(48 * time.Hour)
 		require.Equal(t, map[string]int{"kept/charge": 2, "stopped/charge": 1}, svc.effectCounts())
 		_, err := w.Receipt(t.Context(), "stopped", "charge")
-		require.ErrorIs(t, err, intentlog.ErrAbandoned)
+		require.Equal(t, receipt.ReasonCanceled, heldFor(err))
 	})
 }
 
@@ -207,6 +229,7 @@ func TestJobOfPausesIsReserved(t *testing.T) {
 		w.Enqueue(t.Context(), ids.Pauses, "charge", pay(1)),
 		w.Job(t.Context(), ids.Pauses, func(context.Context, *worker.Job) error { return nil }),
 		w.GiveUp(t.Context(), ids.Pauses, intentlog.Cancellation{}),
+		w.DeleteJobs(t.Context(), ids.Pauses),
 	} {
 		require.ErrorIs(t, err, intent.ErrInvalid)
 		require.ErrorContains(t, err, "reserved")

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/intentlog/intentlog"
+	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/duration"
 	"github.com/intentlog/intentlog/internal/engine"
 	"github.com/intentlog/intentlog/internal/history"
@@ -266,6 +267,11 @@ func (w *Worker) DeleteJobs(ctx context.Context, jobs ...string) error {
 	var all error
 	hasOpenJob := false
 	for _, job := range jobs {
+		if job == ids.Pauses {
+			all = errors.Join(all, fmt.Errorf("%w: %w", intent.ErrInvalid, ids.CheckJob(job)))
+			continue
+		}
+
 		job = strings.Clone(job) // The store's write can outlive the call.
 		exists, err := w.engine.PrepareDelete(ctx, job)
 		if exists {

@@ -118,6 +118,10 @@ func (s Step) HasFailure() bool { return s.Verb == Reject || len(s.Objects.Faile
 // Next returns the next step for an action.
 func Next(f Facts) Step {
 	f = f.weighEvidence()
+	if f.Action.Stop != nil {
+		f.InDoubt = askOperator // Whoever has stopped the request must be able to decide it, or to undo that.
+	}
+
 	step := f.next()
 	if step.Verb == Send && f.pauseLeft() > 0 {
 		return f.whilePaused()

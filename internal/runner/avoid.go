@@ -3,6 +3,8 @@ package runner
 import (
 	"sync"
 	"time"
+
+	"github.com/intentlog/intentlog/internal/history"
 )
 
 // avoided holds the targets whose jobs all three schedulers leave to other workers for a while. The
@@ -11,6 +13,7 @@ type avoided struct {
 	mu      sync.Mutex
 	unknown map[string]period // targets that aren't configured in this worker
 	newer   map[string]period // see [avoided.yield]
+	paused  map[string]period // see [avoided.leavePaused]
 }
 
 type period struct {
@@ -28,7 +31,7 @@ func (a *avoided) targets() (names []string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 
-	for _, periods := range []map[string]period{a.unknown, a.newer} {
+	for _, periods := range []map[string]period{a.unknown, a.newer, a.paused} {
 		for target, p := range periods {
 			if p.isNow() {
 				names = append(names, target)
@@ -49,6 +52,28 @@ func (a *avoided) leaveUnknown(target string) {
 
 	if last := a.unknown[target]; !last.isNow() {
 		a.unknown[target] = period{time.Now(), min(max(2*last.length, time.Minute), 10*time.Minute)}
+	}
+}
+
+// leavePaused avoids a paused target that this worker doesn't know, until a minute after the pause.
+// Otherwise the worker would hold much of the backlog, which falls due all at once.
+func (a *avoided) leavePaused(target string) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.paused == nil {
+		a.paused = map[string]period{}
+	}
+	a.paused[target] = period{time.Now(), time.Minute}
+}
+
+// extendPaused keeps avoiding the targets that are still paused.
+func (a *avoided) extendPaused(lasting history.Pauses) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for target, p := range a.paused {
+		if lasting.Of(target) != nil {
+			a.paused[target] = period{time.Now(), p.length}
+		}
 	}
 }
 

@@ -87,6 +87,7 @@ func (w *pauseWatcher) check(ctx context.Context) {
 		w.Engine.ForgetPauses() // This must come first: see [scheduler.park].
 	}
 	w.pauses.set(lasting, len(ended) > 0)
+	w.avoided.extendPaused(lasting)
 	w.remind(ctx, lasting)
 	if len(ended) > 0 {
 		w.handleEnds(ctx, ended, lasting, now)

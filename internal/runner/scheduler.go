@@ -3,6 +3,7 @@ package runner
 import (
 	"context"
 	"errors"
+	"strings"
 	"sync"
 	"time"
 
@@ -189,6 +190,9 @@ func (s *scheduler) process(ctx context.Context, entry store.Entry, p *place) {
 			s.release(ctx, entry, s.avoided.yield(entry.Target))
 		case result.Pause != nil:
 			s.park(ctx, entry, result.ParkedFor, pauseEnds)
+			if errors.Is(result.NoTarget, intentlog.ErrUnknownTarget) && len(s.Heartbeat.Others()) > 0 {
+				s.avoided.leavePaused(strings.Clone(result.Request.Intent.Target))
+			}
 		case result.Reason == receipt.ReasonUnknownTarget:
 			s.noteUnknown(ctx, result.Request.Intent.Target)
 		}
