@@ -26,15 +26,37 @@ const (
 
 func (f *filter) register(cmd *cobra.Command) {
 	flags := cmd.Flags()
-	flags.StringVar(&f.target, "target", "", targetUsage)
-	flags.StringVar(&f.reason, "reason", "", "only requests that are held for this reason")
-	flags.StringVar(&f.failure, "failure", "", "only holds whose requests failed in this way, as shown by list: a status such as 503, or a word such as timeout")
-	flags.StringVar(&f.job, "job", "", jobUsage)
-	flags.StringVar(&f.action, "action", "", actionUsage)
+	flags.Var(&once{text: &f.target}, "target", targetUsage)
+	flags.Var(&once{text: &f.reason}, "reason", "only requests that are held for this reason")
+	flags.Var(&once{text: &f.failure}, "failure", "only holds whose requests failed in this way, as shown by list: a status such as 503, or a word such as timeout")
+	flags.Var(&once{text: &f.job}, "job", jobUsage)
+	flags.Var(&once{text: &f.action, needsText: true}, "action", actionUsage)
 	flags.Var(&f.since, "since", sinceUsage)
 	flags.Var(&f.older, "older", "only requests that were recorded before this age or time, which is written as for --since")
 	complete(cmd, "reason", explain.HoldReasons()...)
 	complete(cmd, "failure", explain.FailureWords()...)
+}
+
+// once is a flag for a filter. A second value would silently replace the first, although the
+// operator means both.
+type once struct {
+	text      *string
+	needsText bool // so that an unset variable can't widen a selection
+}
+
+func (o *once) Type() string { return "string" }
+
+func (o *once) String() string { return *o.text }
+
+func (o *once) Set(s string) error {
+	switch {
+	case *o.text != "":
+		return errors.New("the flag takes one value, so run the command once for each")
+	case o.needsText && explain.Trim(s) == "":
+		return errors.New("the value is empty")
+	}
+	*o.text = s
+	return nil
 }
 
 // complete registers the values that shell completion offers for a flag.

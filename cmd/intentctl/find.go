@@ -38,9 +38,9 @@ such as 12h or 7d. If --until is a date, that day is included.`,
 
 	f.exportFlags.register(cmd)
 	flags := cmd.Flags()
-	flags.StringVar(&f.filters.Target, "target", "", targetUsage)
-	flags.StringVar(&f.filters.Job, "job", "", jobUsage)
-	flags.StringVar(&f.filters.Action, "action", "", actionUsage)
+	flags.Var(&once{text: &f.filters.Target}, "target", targetUsage)
+	flags.Var(&once{text: &f.filters.Job}, "job", jobUsage)
+	flags.Var(&once{text: &f.filters.Action, needsText: true}, "action", actionUsage)
 	flags.StringVar(&f.filters.State, "state", "", `only requests in this state, such as done or "on hold"`)
 	flags.StringVar(&f.filters.Since, "since", "", sinceUsage)
 	flags.StringVar(&f.filters.Until, "until", "", "only requests that were recorded until then")

@@ -135,6 +135,6 @@ func printRestoredPauses(ctx context.Context, t *tool, log store.WorkerStore) er
 	}
 
 	printPauses(t, o.Pauses(""))
-	t.printf("The log has %s. A later pause or resume is lost, so repeat it before you start a worker.\n", explain.Count(len(o.Pauses("")), "pause", "pauses"))
+	t.printf("The log has %s. A later pause, resume or cancellation is lost, so repeat it before you start a worker.\n", explain.Count(len(o.Pauses("")), "pause", "pauses"))
 	return nil
 }

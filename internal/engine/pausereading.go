@@ -132,7 +132,8 @@ func (e *Engine) share(shared any, j *journal, read func() error) (*reading, err
 func PauseError(err error) error {
 	switch {
 	case errors.Is(err, history.ErrMalformed), errors.Is(err, store.ErrCorrupt):
-		return fmt.Errorf("%v; remove the job with intentctl delete %s --damaged, and pause again what must stay paused", err, ids.Pauses)
+		return fmt.Errorf("%v; remove the job with intentctl delete %s --damaged, which ends all pauses, "+
+			"so if one must last, stop all senders until you have paused again", err, ids.Pauses)
 	case errors.Is(err, history.ErrUnsupported):
 		return fmt.Errorf("%v; upgrade this program", err)
 	}

@@ -52,7 +52,7 @@ func parseSince(text string, now time.Time) (time.Time, error) {
 func ParseInstant(text string) (_ time.Time, ok bool) {
 	text = strings.TrimSuffix(strings.ToUpper(strings.Join(strings.Fields(Trim(text)), " ")), " UTC")
 	for _, layout := range []string{time.RFC3339, "2006-01-02T15:04Z07:00", "2006-01-02T15:04:05", "2006-01-02T15:04"} {
-		if at, err := time.Parse(layout, strings.Replace(text, " ", "T", 1)); err == nil {
+		if at, err := time.Parse(layout, strings.ReplaceAll(strings.Replace(text, " ", "T", 1), " ", "")); err == nil {
 			return at, true
 		}
 	}
