@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -270,13 +271,47 @@ func TestPauseCanBeRepeated(t *testing.T) {
 		s.resumeTarget("payments")
 		s.pauseTarget("payments")
 		s.pauseTarget("payments")
-		require.Len(t, s.eventTypes(ids.Pauses), 1)
+		require.Len(t, s.eventTypes(ids.Pauses), 2)
 		require.ErrorIs(t, s.log.Delete(t.Context(), ids.Pauses), store.ErrJobOpen)
 
 		s.resumeTarget("PAYMENTS")
 		s.resumeTarget("payments")
-		require.Len(t, s.eventTypes(ids.Pauses), 2)
+		require.Len(t, s.eventTypes(ids.Pauses), 3)
 		require.NoError(t, s.log.Delete(t.Context(), ids.Pauses))
+	})
+}
+
+func TestRepeatedPauseOutlastsFailedResume(t *testing.T) {
+	withBothAPIs(t, "", func(t *testing.T, s *shop) {
+		ctx, leave := context.WithCancel(t.Context())
+		s.log = memstore.New(&memstore.Options{Fault: func(_, _ string, events []store.Event) (before, after error) {
+			if len(events) > 0 && strings.Contains(events[0].Detail, `"resume"`) {
+				leave()
+				return memstore.Late(10 * time.Second), nil
+			}
+			return nil, nil
+		}})
+		s.pauseTarget("payments")
+		require.Error(t, recovery.Resume(ctx, s.log, "payments", badRelease))
+		s.pauseTarget("payments")
+
+		time.Sleep(time.Minute)
+		requirePaused(t, s.order("order"))
+	})
+}
+
+func TestPauseReportsGap(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newShop(t)
+		first := make(chan error, 1)
+		go func() { first <- recovery.Pause(t.Context(), s.log.Reopen(), "payments", badRelease, time.Time{}) }()
+
+		// This reading is still good when the first pause returns.
+		time.Sleep(time.Second)
+		s.resumeTarget("payments")
+		require.NoError(t, s.order("order"))
+		s.pauseTarget("payments")
+		require.ErrorContains(t, <-first, "resumed in the meantime")
 	})
 }
 
@@ -334,7 +369,7 @@ func TestSlowReadingOfPauses(t *testing.T) {
 		_, err := recovery.Send(t.Context(), lateAnswer{s.log, func() { time.Sleep(5 * time.Second) }}, charge.WithAction("first", "charge"), s.target, nil)
 		require.NoError(t, err)
 
-		_, err = recovery.Send(t.Context(), lateAnswer{s.log, func() { s.pauseTarget("*") }}, charge.WithAction("second", "charge"), s.target, nil)
+		_, err = recovery.Send(t.Context(), lateAnswer{s.log, sync.OnceFunc(func() { s.pauseTarget("*") })}, charge.WithAction("second", "charge"), s.target, nil)
 		requirePaused(t, err)
 	})
 }

@@ -27,11 +27,13 @@ func (e *Engine) Pause(ctx context.Context, pattern, by, why string, until time.
 		change.UntilMS = until.UnixMilli()
 	}
 
-	_, err := e.changePause(ctx, change, func(c history.PauseChange, last *history.Pause, now time.Time) (isNews bool, _ error) {
+	// Even a repeated pause is recorded. The append of a resume that has failed may still arrive, and
+	// only another event keeps it from ending the pause.
+	_, err := e.changePause(ctx, change, func(_ *history.Pause, now time.Time) (isNews bool, _ error) {
 		if !until.IsZero() && !until.After(now) {
 			return false, fmt.Errorf("%w: the pause would end at %s, which has passed", intent.ErrInvalid, until.UTC().Format(time.RFC3339))
 		}
-		return last == nil || last.IsOver(now) || last.PauseChange != c, nil
+		return true, nil
 	})
 	if err != nil {
 		return fmt.Errorf("pause %.320q: %w", pattern, err)
@@ -43,18 +45,25 @@ func (e *Engine) Pause(ctx context.Context, pattern, by, why string, until time.
 	return nil
 }
 
-// awaitPause waits until no process can have a reading from before a pause, and checks that they
-// could all read it.
+// awaitPause waits until no process can have a reading without a pause.
 func (e *Engine) awaitPause(ctx context.Context, pattern string) error {
+	// Readings need only show what an empty append has confirmed. See [storeadmin.AsPauseCheck].
+	j := e.newJournal(ids.Pauses)
+	if err := j.update(ctx, func() error { return j.verify(ctx) }); err != nil {
+		return PauseError(err)
+	}
+	before := j.state.Pauses.Named(pattern)
+
 	if err := backoff.Sleep(ctx, pauseDelay); err != nil {
 		return err
 	}
-
-	j := e.newJournal(ids.Pauses)
+	j.forget()
 	if err := j.read(ctx); err != nil {
 		return PauseError(err)
 	}
-	if p := j.state.Pauses.Named(pattern); p == nil || p.Resume {
+
+	// If somebody has resumed and paused again, a process may have a reading from in between.
+	if p := j.state.Pauses.Named(pattern); before == nil || p == nil || p.Resume || p.ID != before.ID {
 		return fmt.Errorf("%q was resumed in the meantime", pattern)
 	}
 	return nil
@@ -64,7 +73,7 @@ func (e *Engine) awaitPause(ctx context.Context, pattern string) error {
 // pause still covers the pattern.
 func (e *Engine) Resume(ctx context.Context, pattern, by, why string) error {
 	change := history.PauseChange{Target: pattern, Resume: true, By: by, Why: why}
-	lasting, err := e.changePause(ctx, change, func(_ history.PauseChange, last *history.Pause, now time.Time) (isNews bool, _ error) {
+	lasting, err := e.changePause(ctx, change, func(last *history.Pause, now time.Time) (isNews bool, _ error) {
 		return last != nil && !last.IsOver(now), nil
 	})
 	if err == nil && len(lasting) == 0 {
@@ -81,9 +90,9 @@ func (e *Engine) Resume(ctx context.Context, pattern, by, why string) error {
 }
 
 // changePause records a change if isNews says so, and returns the pauses that last after it. isNews
-// gets the change as it would be recorded, and the last pause with its pattern, which may be nil.
+// gets the last pause with the same pattern, which may be nil.
 func (e *Engine) changePause(ctx context.Context, c history.PauseChange,
-	isNews func(c history.PauseChange, last *history.Pause, now time.Time) (bool, error),
+	isNews func(last *history.Pause, now time.Time) (bool, error),
 ) (history.Pauses, error) {
 	c.Target = strings.TrimSpace(c.Target)
 	c.Why = decide.Clip(c.Why)
@@ -97,7 +106,7 @@ func (e *Engine) changePause(ctx context.Context, c history.PauseChange,
 	defer e.ForgetPauses()
 	j := e.newJournal(ids.Pauses)
 	err := j.update(ctx, func() error {
-		if isNews, err := isNews(c, j.state.Pauses.Named(c.Target), j.clock.earliest()); !isNews {
+		if isNews, err := isNews(j.state.Pauses.Named(c.Target), j.clock.earliest()); !isNews {
 			return err
 		}
 		return j.append(ctx, history.Claim{Pause: &c})
