@@ -51,15 +51,17 @@ func withSignature(text, by, why string) string {
 
 func sentence(text string) string { return strings.TrimSuffix(text, ".") + "." }
 
-// readPauses adds the pauses that last to the overview. If their job is damaged, the rest of the
-// overview is still worth showing.
+// readPauses adds the pauses that last to the overview. If their job is damaged or unreachable, the
+// rest of the overview is still worth showing.
 func (o *Overview) readPauses(ctx context.Context, log store.WorkerStore) error {
 	switch t := read(ctx, log, ids.Pauses); {
 	case errors.Is(t.Err, ErrNoJob):
-	case t.unread:
+	case t.unread && ctx.Err() != nil:
 		return t.Err
+	case t.unread:
+		o.pausesErr = fmt.Errorf("A target may be paused, but the pauses cannot be read now: %w", t.Err)
 	case t.Err != nil:
-		o.pausesErr = engine.PauseError(t.Err)
+		o.pausesErr = fmt.Errorf("Nothing is sent, because the pauses cannot be read: %w", engine.PauseError(t.Err))
 	default:
 		o.pauses = t.Job.Pauses.At(t.Now)
 		o.now = t.Now
@@ -90,7 +92,7 @@ func (o *Overview) Pauses(target string) (all []Pause) {
 // pauses can't be read.
 func (o *Overview) pauseWarnings(target string) (warnings []string) {
 	if o.pausesErr != nil {
-		warnings = append(warnings, "Nothing is sent, because the pauses cannot be read: "+sentence(Line(o.pausesErr.Error(), 700)))
+		warnings = append(warnings, sentence(Line(o.pausesErr.Error(), 750)))
 	}
 	for _, p := range o.Pauses(target) {
 		if p.IsForgotten() {
