@@ -48,8 +48,8 @@ func TestRun(t *testing.T) {
 				t.Skip("only with -long")
 			}
 			require.Equal(t, map[string]int64{
-				"trace.sql": 8, "import": 18, "fresh-taskmanager": 18, "kv-snapshot": 18, "jobs": 1,
-				"open_intents.sql": 2, "held_intents.sql": 1, "effects_per_hour.sql": 1, "contention": 3,
+				"trace.sql": 8, "import": 26, "fresh-taskmanager": 26, "kv-snapshot": 26, "jobs": 1,
+				"open_intents.sql": 3, "held_intents.sql": 2, "effects_per_hour.sql": 1, "contention": 3,
 			}, runCases(t, v, "-flink", name))
 		})
 	}

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/examples/ticket"
 	"github.com/intentlog/intentlog/internal/fluss"
 	"github.com/intentlog/intentlog/internal/fluss/flusstest"
@@ -36,7 +37,7 @@ type lab struct {
 	snapshot *snapshot // the snapshot that this scan started from
 }
 
-// openLab starts both clusters, creates the log, and fills it with three jobs.
+// openLab starts both clusters, creates the log, and fills it with four jobs.
 func openLab(ctx context.Context, v flinktest.Version, lake bool) (_ *lab, err error) {
 	l := &lab{version: v}
 	defer func() {
@@ -126,9 +127,10 @@ const (
 	recovered = "ticket-1042" // another worker then finds the receipt
 	held      = "ticket-1043" // another worker holds it, because the lookup is down
 	abandoned = "ticket-1044" // no worker recovers it
+	stopped   = "ticket-1045" // an operator stops it
 )
 
-// fill writes the three jobs by running the worker of examples/ticket. It simulates a crash by
+// fill writes the four jobs by running the worker of examples/ticket. It simulates a crash by
 // closing the worker's log. See examples/crash for the same with real processes.
 func (l *lab) fill(ctx context.Context) error {
 	dir, err := os.MkdirTemp("", "intentlog-flink-")
@@ -150,7 +152,7 @@ func (l *lab) fill(ctx context.Context) error {
 		return err
 	}
 	desk := ticket.Desk(server.URL, "flink")
-	for _, job := range []string{recovered, held, abandoned} {
+	for _, job := range []string{recovered, held, abandoned, stopped} {
 		response := service.Catch(fakeservice.Done)
 		log, err := flussstore.Open(ctx, l.fluss.Bootstrap(), &l.options)
 		if err != nil {
@@ -185,6 +187,11 @@ func (l *lab) fill(ctx context.Context) error {
 	service.SetFault(fakeservice.Unavailable)
 	if err := ticket.Work(ctx, w, desk, held); err == nil {
 		return errors.New("the action is not held")
+	}
+
+	// An operator stops the last one, which must not count as an outcome.
+	if err := w.Cancel(ctx, stopped, "followup", intentlog.Cancellation{Stop: true}); !errors.Is(err, intentlog.ErrTooLate) {
+		return errors.Join(err, errors.New("the action is not stopped"))
 	}
 	return nil
 }

@@ -15,7 +15,7 @@ import (
 type lakehouse struct {
 	*lab
 	events *fluss.Table // the log
-	end    int64        // the end of the log after the three jobs were written
+	end    int64        // the end of the log after the four jobs were written
 	want   [][]any      // the trace of the recovered job
 }
 
@@ -72,7 +72,7 @@ func (l *lakehouse) trace(table string) func(context.Context) (outcome, error) {
 	}
 }
 
-// expire fills more segments, and waits until Fluss has deleted the one with the three jobs. A new
+// expire fills more segments, and waits until Fluss has deleted the one with the four jobs. A new
 // store must then still find the open job, in a checkpoint.
 func (l *lakehouse) expire(ctx context.Context) (o outcome, err error) {
 	if l.events == nil {
