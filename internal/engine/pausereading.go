@@ -9,6 +9,7 @@ import (
 	"github.com/intentlog/intentlog/internal/backoff"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/ids"
+	"github.com/intentlog/intentlog/internal/storeadmin"
 	"github.com/intentlog/intentlog/store"
 )
 
@@ -95,6 +96,7 @@ func (e *Engine) readPauses(ctx context.Context) (*reading, error) {
 		}
 	}
 
+	ctx = storeadmin.AsPauseCheck(ctx)
 	j := e.newJournal(ids.Pauses)
 	r, err := e.share(shared, j, func() error { return j.read(ctx) })
 	if !errors.Is(err, errSlowReading) {

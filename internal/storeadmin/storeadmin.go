@@ -99,6 +99,19 @@ func NewOffer(extras Extras) Offer {
 
 func (o Offer) offered() Extras { return o.extras }
 
+type pauseCheckKey struct{}
+
+// AsPauseCheck marks a Load or an empty Append of the job of the pauses as the check before a
+// request. Such a call need only reflect the events that an unmarked empty Append has confirmed, so
+// a store may answer it while that job is unreachable. A wrapper that loses the mark is merely
+// slower, whereas one that hid a field of [Extras] from the process that pauses would be unsafe.
+func AsPauseCheck(ctx context.Context) context.Context {
+	return context.WithValue(ctx, pauseCheckKey{}, true)
+}
+
+// IsPauseCheck reports whether ctx comes from [AsPauseCheck].
+func IsPauseCheck(ctx context.Context) bool { return ctx.Value(pauseCheckKey{}) != nil }
+
 // Postponement holds the arguments of one call of [store.WorkerStore.Postpone].
 type Postponement struct {
 	Job    string

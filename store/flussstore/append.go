@@ -13,6 +13,7 @@ import (
 	"github.com/intentlog/intentlog/internal/fluss/record"
 	"github.com/intentlog/intentlog/internal/fluss/wire"
 	"github.com/intentlog/intentlog/internal/ids"
+	"github.com/intentlog/intentlog/internal/storeadmin"
 	"github.com/intentlog/intentlog/store"
 )
 
@@ -40,7 +41,7 @@ func (s *Store) append(ctx context.Context, name string, after store.Head, event
 
 	b := s.bucketOf(name)
 	k := keyOf(name)
-	if err := s.use(ctx, b); err != nil {
+	if err := s.use(ctx, b, name); err != nil {
 		return now, err
 	}
 
@@ -51,6 +52,9 @@ func (s *Store) append(ctx context.Context, name string, after store.Head, event
 	}
 	if err == nil {
 		err = s.admit(ctx, name, j, after, events)
+	}
+	if err == nil && len(events) == 0 && name == ids.Pauses && !storeadmin.IsPauseCheck(ctx) {
+		err = s.announcePauses(ctx)
 	}
 	if err != nil || len(events) == 0 {
 		return now, err
@@ -107,8 +111,12 @@ const barrierType = "BARRIER"
 // lost its leadership can report an end that is too low. So barrier appends a row and reads up to
 // it. A duplicate barrier is harmless, so failures are retried.
 func (s *Store) barrier(ctx context.Context, b *bucket) (time.Time, error) {
+	return s.barrierWith(ctx, b, "")
+}
+
+func (s *Store) barrierWith(ctx context.Context, b *bucket, detail string) (time.Time, error) {
 	for attempt, began := 1, time.Now(); ; attempt++ {
-		now, err := s.appendMark(ctx, b, barrierType, "")
+		now, err := s.appendMark(ctx, b, barrierType, detail)
 		if err == nil {
 			return now, nil
 		}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/intentlog/intentlog/internal/fluss"
+	"github.com/intentlog/intentlog/internal/ids"
 	"github.com/intentlog/intentlog/store"
 )
 
@@ -29,6 +30,8 @@ type bucket struct {
 	reading  chan struct{} // closed when the current read ends; nil if there is none
 	readErr  error         // the error of the last read, if it ran in the background
 	indexing mutex
+
+	beganForPauses bool // the store first read the bucket because it has the pauses
 
 	queue    []*appendCall          // appends that wait for the next batch
 	sending  bool                   // a task is sending the queue
@@ -115,10 +118,15 @@ func (s *Store) read(ctx context.Context, b *bucket, from, to int64, fn func([]l
 	return storeError(err)
 }
 
-// use records that the worker has jobs in a bucket, and restores the bucket's state if necessary.
-func (s *Store) use(ctx context.Context, b *bucket) error {
+// use records that the worker has a job in a bucket, and restores the bucket's state if necessary.
+// The pauses don't count, or all workers would compete for the other jobs of their bucket.
+func (s *Store) use(ctx context.Context, b *bucket, name string) error {
 	s.mu.Lock()
-	b.usedAt = time.Now()
+	if name != ids.Pauses {
+		b.usedAt = time.Now()
+	} else if !b.restored {
+		b.beganForPauses = true
+	}
 	s.mu.Unlock()
 	return s.follow(ctx, b, 0)
 }
@@ -287,7 +295,8 @@ func (s *Store) applyLocked(b *bucket, r *logRecord, k key, estimated bool) {
 
 	call := b.inFlight[r.EventID]
 	if call == nil {
-		if r.Type != begunType && r.Type != restoredType { // Those rows are no sign of another worker.
+		// These rows are no sign that another worker has jobs here.
+		if r.Type != begunType && r.Type != restoredType && !isPauseBarrier(&r.Event) {
 			b.foreignMS = r.CommitMS
 		}
 		if j != nil && s.sql != nil {
@@ -299,10 +308,12 @@ func (s *Store) applyLocked(b *bucket, r *logRecord, k key, estimated bool) {
 		return
 	}
 	if !estimated { // this time is current, even if the bucket's clock was set back
+		b.clock = clock{r.CommitMS, time.Now()}
+	}
+	if !estimated && !isPauseBarrier(&r.Event) { // Otherwise not even a lone request would get its exact time.
 		b.readBack.commitMS = r.CommitMS
 		b.readBack.sentAt = call.sentAt
 		b.readBack.term = call.term
-		b.clock = clock{r.CommitMS, time.Now()}
 	}
 	if j != nil {
 		s.acceptLocked(b, call, j)

@@ -391,6 +391,7 @@ func (s *Store) adopt(ctx context.Context, b *bucket, content []byte) error {
 	}
 
 	if c.Marks != nil {
+		c.Marks.PausesNext = max(c.Marks.PausesNext, b.marks.PausesNext) // Its writer may not know of pauses.
 		b.marks = *c.Marks
 	} else {
 		b.marks.Begun = true // The log has the checkpoint's last record, so it hasn't been emptied since.

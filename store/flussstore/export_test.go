@@ -97,3 +97,6 @@ func (s *Store) RunBlocks(ctx context.Context, records []store.Record) (blocks [
 	})
 	return blocks, err
 }
+
+// UsedBuckets returns the buckets that the store's next heartbeat names.
+func (s *Store) UsedBuckets() []int { return s.usedBuckets() }

@@ -31,7 +31,7 @@ func TestFrozenCheckpointFields(t *testing.T) {
 	require.ElementsMatch(t, []string{
 		".Version", ".Last.Next", ".Last.ID", ".Last.CommitMS", ".DeletedMS", ".Ended", ".OpenJobs",
 		".Runs.Filter.Offset", ".Runs.Filter.Checksum", ".Runs.OldestMS", ".Runs.Moved", ".Runs.Valid",
-		".Marks.Begun", ".Marks.LostMS", ".Marks.RestoredID", ".Marks.RestoredMS",
+		".Marks.Begun", ".Marks.LostMS", ".Marks.RestoredID", ".Marks.RestoredMS", ".Marks.PausesNext",
 	}, gobFields(reflect.TypeFor[checkpoint](), ""))
 
 	require.ElementsMatch(t, []string{

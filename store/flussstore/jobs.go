@@ -70,7 +70,7 @@ type job struct {
 	needsLease bool        // entry is due after a default time, not after this worker's lease
 
 	stale   bool  // entry doesn't reflect the last event
-	lingers bool  // the job has ended, but stays in memory: see jobs.maxSpanMS
+	lingers bool  // the job has ended, but stays in memory: see [jobs.setIndex]
 	inSQL   int32 // the last step that this store has queued for the SQL tables
 }
 
@@ -214,7 +214,7 @@ func (m *jobs) setIndex(k key, j *job, x store.Index, waitStart time.Time) {
 			x.Since = time.UnixMilli(j.lastMS)
 		}
 		m.setEntry(j, store.Entry{Job: j.name(), Events: j.Events, Index: x, Due: dueAfter(waitStart, x.Wait)}, false)
-	case m.isTooLongForSummary(j):
+	case m.isTooLongForSummary(j), k == pausesKey: // The pauses are read all the time.
 		j.lingers = true
 		m.setEntry(j, store.Entry{}, false)
 	default:

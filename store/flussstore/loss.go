@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"strconv"
 	"time"
 
 	"github.com/intentlog/intentlog/internal/backoff"
@@ -31,6 +32,7 @@ type marks struct {
 	LostMS     int64  // the commit time of the row of lostType that is in force; 0 if there is none
 	RestoredID string // the last row of restoredType
 	RestoredMS int64
+	PausesNext int64 // the highest offset that a barrier has announced; see [isPauseBarrier]
 }
 
 // lossReport is the detail of a row of lostType. It says how far its writer had read.
@@ -44,8 +46,11 @@ func (m *marks) apply(r *logRecord) {
 	switch r.Type {
 	case begunType:
 		m.Begun = true
+	case barrierType:
+		next, _ := strconv.ParseInt(r.Detail, 10, 64) // Most barriers announce nothing.
+		m.PausesNext = max(m.PausesNext, next)
 	case restoredType:
-		*m = marks{Begun: true, RestoredID: r.EventID, RestoredMS: r.CommitMS}
+		*m = marks{Begun: true, RestoredID: r.EventID, RestoredMS: r.CommitMS, PausesNext: m.PausesNext}
 	case lostType:
 		var report lossReport
 		if json.Unmarshal([]byte(r.Detail), &report) == nil && m.LostMS == 0 && !m.hasAccepted(report) {
@@ -227,10 +232,12 @@ func (l lossRecorder) check(ctx context.Context, bucket int, err error) error {
 
 // checkUsedBuckets makes a store that has written look for a loss in each bucket that it has read.
 // It may be the only process that can notice, and a quiet one might never use those buckets again.
+// It doesn't wait for a bucket of which it has only checked the pauses.
 func (s *Store) checkUsedBuckets() {
 	_ = s.eachBucket(func(b *bucket) error {
 		s.mu.Lock()
-		canRecord := s.isWriter && b.next > 0
+		isOnlyForPauses := b.beganForPauses && b.readBack.sentAt.IsZero()
+		canRecord := s.isWriter && b.next > 0 && !isOnlyForPauses
 		s.mu.Unlock()
 		if !canRecord {
 			return nil

@@ -214,7 +214,7 @@ func (b *bank) targets() intentlog.Targets {
 }
 
 // visit returns a page of the console for st, after posting the form if there is one. w may be nil.
-func visit(t *testing.T, st *flussstore.Store, w *worker.Worker, path string, form url.Values) string {
+func visit(t *testing.T, st store.WorkerStore, w *worker.Worker, path string, form url.Values) string {
 	t.Helper()
 	r := httptest.NewRequestWithContext(t.Context(), http.MethodGet, path, nil)
 	if form != nil {

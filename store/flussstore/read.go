@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/intentlog/intentlog/internal/storeadmin"
 	"github.com/intentlog/intentlog/store"
 )
 
@@ -25,7 +26,7 @@ func (s *Store) load(ctx context.Context, name string) (h store.History, err err
 		return h, err
 	}
 	b := s.bucketOf(name)
-	if err := s.use(ctx, b); err != nil {
+	if err := s.use(ctx, b, name); err != nil {
 		return h, err
 	}
 	j, now, err := s.current(ctx, b, name)
@@ -40,13 +41,19 @@ func (s *Store) load(ctx context.Context, name string) (h store.History, err err
 // current appends a barrier, and returns the job's state after it and the barrier's commit time. If
 // the job has expired, current deletes it first.
 func (s *Store) current(ctx context.Context, b *bucket, name string) (j job, now time.Time, err error) {
-	now, err = s.barrier(ctx, b)
+	k := keyOf(name)
+	isPauseCheck := k == pausesKey && storeadmin.IsPauseCheck(ctx)
+	if isPauseCheck {
+		now, err = s.syncPauses(ctx)
+	} else {
+		now, err = s.barrier(ctx, b)
+	}
 	if err != nil {
 		return j, now, err
 	}
-	k := keyOf(name)
+
 	j, err = s.find(ctx, b, k)
-	if err != nil {
+	if err != nil || (isPauseCheck && !j.isSummary()) { // Old pauses stop nothing, and their bucket may be down.
 		return j, now, err
 	}
 	if expired, err := s.hasExpired(ctx, &j, now); !expired {
@@ -91,13 +98,14 @@ func (s *Store) view(ctx context.Context, name string) (h store.History, err err
 }
 
 // findToAnswer returns a job's state for View. Memory never shows that a job doesn't exist, since
-// even a store that calls Due reads another worker's bucket only once per lease.
+// even a store that calls Due reads another worker's bucket only once per lease. The pauses are
+// an exception, because Worker.Run views them every second.
 func (s *Store) findToAnswer(ctx context.Context, b *bucket, k key) (job, error) {
 	isCurrent, err := s.pollToAnswer(ctx, b)
 	if err != nil {
 		return job{}, err
 	}
-	if j, err := s.find(ctx, b, k); err != nil || isCurrent || j.Events > 0 {
+	if j, err := s.find(ctx, b, k); err != nil || isCurrent || j.Events > 0 || k == pausesKey {
 		return j, err
 	}
 

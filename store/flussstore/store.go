@@ -43,6 +43,8 @@ type Store struct {
 
 	noticedLoss atomic.Bool // a bucket has lacked a record that the store had seen
 
+	lastWitness atomic.Pointer[bucket] // the one that answered the last reading of the pauses
+
 	closed         atomic.Bool
 	background     context.Context // canceled by Close, which ends the background tasks
 	stopBackground context.CancelFunc

@@ -1,0 +1,457 @@
+package flussstore_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/intentlog/intentlog"
+	"github.com/intentlog/intentlog/intent"
+	"github.com/intentlog/intentlog/internal/fluss/flusstest"
+	"github.com/intentlog/intentlog/internal/fluss/record"
+	"github.com/intentlog/intentlog/internal/fluss/wire"
+	"github.com/intentlog/intentlog/internal/ids"
+	"github.com/intentlog/intentlog/internal/test/testenv"
+	"github.com/intentlog/intentlog/receipt"
+	"github.com/intentlog/intentlog/recovery"
+	"github.com/intentlog/intentlog/store"
+	"github.com/intentlog/intentlog/store/flussstore"
+	"github.com/intentlog/intentlog/worker"
+)
+
+// home is the one of two buckets that has the pauses. In a fake, the server of that number leads it.
+var home = flussstore.BucketFor(ids.Pauses, 2)
+
+var away = 1 - home
+
+func pause(ctx context.Context, log store.Store, target string) error {
+	return recovery.Pause(ctx, log, target, intentlog.Cancellation{By: "ada"}, time.Time{})
+}
+
+func resume(t *testing.T, log store.Store, target string) {
+	t.Helper()
+	require.NoError(t, recovery.Resume(t.Context(), log, target, intentlog.Cancellation{}))
+}
+
+func requirePaused(t *testing.T, err error) {
+	t.Helper()
+	var held *intentlog.HeldError
+	require.ErrorAs(t, err, &held)
+	require.Equal(t, receipt.ReasonPaused, held.Reason)
+}
+
+// running starts a worker that files its orders at the desk.
+func (d *helpDesk) running(t *testing.T, st store.WorkerStore, id string) *worker.Worker {
+	w := workerOn(t, st, id, intentlog.Targets{"bank": d.target()})
+	go w.Run(t.Context())
+	time.Sleep(2 * time.Second)
+	return w
+}
+
+// link is one process's network, which can lose its way to a server.
+type link struct {
+	fake   *flusstest.Fake
+	cutOff atomic.Value // the address of that server
+}
+
+func (l *link) open(t *testing.T) *flussstore.Store {
+	return mustOpen(t, l.fake.Bootstrap(), flussstore.Options{Dial: func(ctx context.Context, network, addr string) (net.Conn, error) {
+		conn, err := l.fake.Dial(ctx, network, addr)
+		return linkConn{conn, l, addr}, err
+	}})
+}
+
+type linkConn struct {
+	net.Conn
+	link *link
+	addr string
+}
+
+func (c linkConn) Write(p []byte) (int, error) {
+	if c.link.cutOff.Load() == c.addr {
+		return 0, errors.New("no route to host")
+	}
+	return c.Conn.Write(p)
+}
+
+func TestSendingOutlastsBucketOfPauses(t *testing.T) {
+	for name, disturb := range map[string]func(*flusstest.Fake){
+		"no leader": func(fake *flusstest.Fake) { fake.Move(logPath, home, -1) },
+		"killed":    func(fake *flusstest.Fake) { fake.Stop(home) },
+		"frozen":    func(fake *flusstest.Fake) { fake.SetHook(freeze(fake.Tablet(home))) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			onFake(t, func(t *testing.T, fake *flusstest.Fake, st *flussstore.Store) {
+				var desk helpDesk
+				w := desk.running(t, another(t, fake), "shop")
+				require.NoError(t, pause(t.Context(), st, "bank"))
+				resume(t, st, "bank")
+				require.NoError(t, pause(t.Context(), st, "mail"))
+
+				disturb(fake)
+				for n := range 20 {
+					begun := time.Now()
+					require.NoError(t, do(t.Context(), w, jobIn(away, n), "file"))
+					require.True(t, n == 0 || time.Since(begun) == 0, "only the first call waits")
+					require.Less(t, time.Since(begun), time.Second)
+					time.Sleep(5 * time.Second)
+				}
+				require.NoError(t, w.Enqueue(t.Context(), jobIn(away, 20), "file", intent.POST("bank", "/", 1)))
+				time.Sleep(5 * time.Second)
+				require.EqualValues(t, 21, desk.filed.Load())
+
+				_, err := recovery.Send(t.Context(), w.Log(), intent.POST("mail", "/", 1).WithAction(jobIn(away, 21), "mail"), desk.target(), nil)
+				requirePaused(t, err)
+				require.Error(t, desk.file(t.Context(), another(t, fake), jobIn(away, 22)), "a new process doesn't know the pauses")
+				require.Error(t, pause(t.Context(), st, "bank"))
+				require.EqualValues(t, 21, desk.filed.Load())
+			})
+		})
+	}
+}
+
+// opaque hides a store's extensions.
+type opaque struct{ store.Store }
+
+func TestCutOffProcessMissesNoPause(t *testing.T) {
+	for name, after := range map[string]func(*testing.T, *flusstest.Fake, *flussstore.Store){
+		"at once":          func(*testing.T, *flusstest.Fake, *flussstore.Store) {},
+		"without a leader": func(_ *testing.T, fake *flusstest.Fake, _ *flussstore.Store) { fake.Move(logPath, home, -1) },
+		"after restored":   func(t *testing.T, fake *flusstest.Fake, _ *flussstore.Store) { acceptLoss(t, fake) },
+		"past a checkpoint": func(t *testing.T, _ *flusstest.Fake, st *flussstore.Store) {
+			for n := range 20 {
+				begin(t, st, jobIn(away, 100+n))
+			}
+			require.NoError(t, st.Checkpoint(t.Context()))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			onFake(t, func(t *testing.T, fake *flusstest.Fake, st *flussstore.Store) {
+				var desk helpDesk
+				network := &link{fake: fake}
+				cutOff := network.open(t)
+				cutOff.SetCheckpointEvery(10)
+				w := workerOn(t, cutOff, "shop", intentlog.Targets{"bank": desk.target()})
+				require.NoError(t, do(t.Context(), w, jobIn(away, 0), "file"))
+
+				network.cutOff.Store(fake.Tablet(home))
+				time.Sleep(5 * time.Second)
+				require.NoError(t, do(t.Context(), w, jobIn(away, 1), "file"))
+				require.NoError(t, pause(t.Context(), opaque{st}, "bank"))
+				after(t, fake, st)
+				_, err := cutOff.View(t.Context(), jobIn(away, 0))
+				require.NoError(t, err)
+
+				require.ErrorContains(t, do(t.Context(), w, jobIn(away, 2), "file"), "nothing is sent until the pauses can be read")
+				require.Error(t, desk.file(t.Context(), cutOff, jobIn(away, 3)))
+				require.EqualValues(t, 2, desk.filed.Load())
+
+				network.cutOff.Store("")
+				fake.Move(logPath, home, home)
+				requirePaused(t, do(t.Context(), w, jobIn(away, 2), "file"))
+			})
+		})
+	}
+}
+
+// These rows are stored, so every later release must read them the same way.
+func TestFrozenAnnouncement(t *testing.T) {
+	onFake(t, func(t *testing.T, fake *flusstest.Fake, st *flussstore.Store) {
+		var desk helpDesk
+		table, err := clientOf(t, fake).OpenTable(t.Context(), logPath)
+		require.NoError(t, err)
+		require.NoError(t, desk.file(t.Context(), st, jobIn(away, 0)))
+		end := fake.End(logPath, home)
+		fake.Stop(home)
+
+		for n, detail := range []string{"", "not a number", fmt.Sprint(end), fmt.Sprint(end + 1), "0"} {
+			_, err = table.Append(t.Context(), away, []record.Row{foreignRow("", fmt.Sprint("barrier/", n), 0, "BARRIER", detail)})
+			require.NoError(t, err)
+			time.Sleep(2 * time.Second)
+			require.Equal(t, n < 3, desk.file(t.Context(), st, jobIn(away, 1+n)) == nil, detail)
+		}
+	})
+}
+
+// The operator can't reach the other bucket, and one process can reach only that.
+func TestPauseNeedsAllBuckets(t *testing.T) {
+	onFake(t, func(t *testing.T, fake *flusstest.Fake, st *flussstore.Store) {
+		var desk helpDesk
+		operators := &link{fake: fake}
+		operator := operators.open(t)
+		senders := &link{fake: fake}
+		sender := senders.open(t)
+		require.NoError(t, desk.file(t.Context(), sender, jobIn(away, 0)))
+
+		operators.cutOff.Store(fake.Tablet(away))
+		senders.cutOff.Store(fake.Tablet(home))
+		for range 2 {
+			require.ErrorContains(t, pause(t.Context(), operator, "bank"), "it is recorded, but may not hold, so pause again")
+		}
+		requirePaused(t, desk.file(t.Context(), st, jobIn(away, 1)))
+
+		operators.cutOff.Store("")
+		require.NoError(t, pause(t.Context(), operator, "bank"))
+		require.Error(t, desk.file(t.Context(), sender, jobIn(away, 2)))
+		require.EqualValues(t, 1, desk.filed.Load())
+	})
+}
+
+// With Fluss's default settings, each append waits for the followers.
+func TestSlowAppendsNeedNoWitness(t *testing.T) {
+	onFake(t, func(t *testing.T, fake *flusstest.Fake, st *flussstore.Store) {
+		var desk helpDesk
+		begin(t, st, jobIn(away, 0))
+		end := fake.End(logPath, away)
+		fake.SetHook(on(wire.API_PRODUCE_LOG, flusstest.Action{Delay: 500 * time.Millisecond}))
+		for n := range 5 {
+			require.NoError(t, desk.file(t.Context(), st, jobIn(home, n)))
+		}
+		require.Equal(t, end, fake.End(logPath, away))
+
+		fake.Stop(home)
+		for n := range 5 {
+			require.NoError(t, desk.file(t.Context(), st, jobIn(away, 1+n)))
+		}
+	})
+}
+
+func TestCostOfPauses(t *testing.T) {
+	// cost returns the rows and the fetches of an idle minute, and the rows of a busy one.
+	cost := func(t *testing.T, fake *flusstest.Fake, w *worker.Worker, firstJob int) (idleRows int64, idleFetches int, busyRows int64) {
+		end := fake.End(logPath, home)
+		fetches := fake.Count(wire.API_FETCH_LOG)
+		time.Sleep(time.Minute)
+		idleRows = fake.End(logPath, home) - end
+		idleFetches = fake.Count(wire.API_FETCH_LOG) - fetches
+		for n := range 240 {
+			require.NoError(t, do(t.Context(), w, jobIn(away, firstJob+n), "file"))
+			time.Sleep(250 * time.Millisecond)
+		}
+		return idleRows, idleFetches, fake.End(logPath, home) - end
+	}
+
+	onFake(t, func(t *testing.T, fake *flusstest.Fake, st *flussstore.Store) {
+		w := new(helpDesk).running(t, another(t, fake), "shop")
+		idleRows, fetches, busyRows := cost(t, fake, w, 0)
+		require.Zero(t, idleRows)
+		require.EqualValues(t, 40, busyRows)
+
+		for range 10 {
+			require.NoError(t, pause(t.Context(), st, "mail"))
+			resume(t, st, "mail")
+		}
+		time.Sleep(2 * time.Second)
+		_, fetchesAfter, _ := cost(t, fake, w, 240)
+		require.Less(t, fetchesAfter, fetches+60, "pauses that have ended aren't fetched again")
+	})
+}
+
+// A worker that checks the pauses still leaves their bucket to the worker that has jobs there.
+func TestPausesAreNoUseOfBucket(t *testing.T) {
+	onFake(t, func(t *testing.T, fake *flusstest.Fake, st *flussstore.Store) {
+		var desk helpDesk
+		require.NoError(t, desk.file(t.Context(), st, jobIn(away, 0)))
+		_, err := st.Due(t.Context(), store.Enqueued, 1, time.Minute, nil)
+		require.NoError(t, err)
+		require.Equal(t, []int{away}, st.UsedBuckets())
+	})
+}
+
+func TestBacklogStartsAfterResume(t *testing.T) {
+	const jobs = 100
+	for _, end := range []string{"resume", "until", "until without a leader"} {
+		t.Run(end, func(t *testing.T) {
+			onFake(t, func(t *testing.T, fake *flusstest.Fake, st *flussstore.Store) {
+				var desk helpDesk
+				first := desk.running(t, another(t, fake), "first")
+				desk.running(t, another(t, fake), "second")
+				ends := time.Now().Add(3 * time.Minute)
+				until := ends
+				if end == "resume" {
+					until = time.Time{}
+				}
+				require.NoError(t, recovery.Pause(t.Context(), st, "bank", intentlog.Cancellation{}, until))
+				for n := range jobs {
+					requirePaused(t, do(t.Context(), first, jobIn(n%2, n), "file"))
+				}
+
+				time.Sleep(time.Until(ends) - time.Millisecond)
+				require.Zero(t, desk.filed.Load())
+				switch end {
+				case "resume":
+					resume(t, st, "bank")
+				case "until without a leader":
+					fake.Move(logPath, home, -1)
+					time.Sleep(10 * time.Second)
+					require.EqualValues(t, jobs/2, desk.filed.Load())
+					return
+				}
+				time.Sleep(2 * time.Second)
+				require.EqualValues(t, jobs, desk.filed.Load())
+			})
+		})
+	}
+}
+
+// Only short-lived processes use the log, and none of them has a job in the bucket of the pauses.
+func TestPauseOutlastsTTL(t *testing.T) {
+	withFake(t, flusstest.FakeOptions{}, func(t *testing.T, fake *flusstest.Fake) {
+		create(t, fake, flussstore.Options{Buckets: 2, Retention: 2 * day})
+		var desk helpDesk
+		var ends []int64 // of the bucket, by day
+		for d := range 30 {
+			st := another(t, fake)
+			switch d {
+			case 8, 26: // The first comes after a TTL without any pause, and the second after one has expired.
+				require.NoError(t, pause(t.Context(), st, "bank"))
+			case 17:
+				resume(t, st, "bank")
+			}
+
+			err := desk.file(t.Context(), st, jobIn(away, d))
+			if (d >= 8 && d < 17) || d >= 26 {
+				requirePaused(t, err)
+			} else {
+				require.NoError(t, err, "day %d", d)
+			}
+			require.NoError(t, st.Close())
+
+			time.Sleep(day)
+			ends = append(ends, fake.End(logPath, home))
+			if d >= 6 {
+				fake.Trim(logPath, home, ends[d-6])
+			}
+		}
+	})
+}
+
+func TestLostPauseStopsAllBuckets(t *testing.T) {
+	onFake(t, func(t *testing.T, fake *flusstest.Fake, st *flussstore.Store) {
+		var desk helpDesk
+		end := fake.End(logPath, home)
+		require.NoError(t, pause(t.Context(), another(t, fake), "bank"))
+		requirePaused(t, desk.file(t.Context(), st, jobIn(away, 0)))
+
+		fake.Truncate(logPath, home, end)
+		fake.ForgetWriters(logPath, home)
+		fake.Move(logPath, home, home)
+		time.Sleep(2 * time.Second)
+		require.ErrorIs(t, desk.file(t.Context(), st, jobIn(away, 1)), store.ErrLogRegressed)
+		require.ErrorIs(t, desk.file(t.Context(), another(t, fake), jobIn(away, 1)), store.ErrLogRegressed)
+
+		// The operator repairs the log, and repeats the pause.
+		acceptLoss(t, fake)
+		restarted := another(t, fake)
+		require.NoError(t, pause(t.Context(), restarted, "bank"))
+		requirePaused(t, desk.file(t.Context(), restarted, jobIn(away, 1)))
+		require.Zero(t, desk.filed.Load())
+		resume(t, restarted, "bank")
+		require.NoError(t, desk.file(t.Context(), restarted, jobIn(away, 2)))
+	})
+}
+
+func TestToolsOutlastBucketOfPauses(t *testing.T) {
+	for _, isPaused := range []bool{false, true} {
+		withIncident(t, func(t *testing.T, in *incident) {
+			if isPaused {
+				require.NoError(t, pause(t.Context(), another(t, in.fake), "bank"))
+			}
+			in.fake.Stop(home)
+
+			begun := time.Now()
+			stats, err := in.w.Stats(t.Context())
+			require.NoError(t, err)
+			require.Equal(t, 1, stats.Held+stats.Active)
+			require.Less(t, time.Since(begun), 4*time.Second)
+
+			page := visit(t, in.st, in.w, "/", nil)
+			require.Equal(t, isPaused, strings.Contains(page, "bank is paused by ada"), page)
+			require.NotContains(t, page, "cannot be read")
+		})
+	}
+}
+
+// withoutPauses is a log whose pauses can't be viewed.
+type withoutPauses struct{ store.WorkerStore }
+
+func (l withoutPauses) View(ctx context.Context, job string) (store.History, error) {
+	if job == ids.Pauses {
+		return store.History{}, errors.New("no leader is known")
+	}
+	return l.WorkerStore.View(ctx, job)
+}
+
+func TestConsoleWarnsOfUnreadPauses(t *testing.T) {
+	withIncident(t, func(t *testing.T, in *incident) {
+		page := visit(t, withoutPauses{in.st}, nil, "/", nil)
+		require.Contains(t, page, "A target may be paused, but the pauses cannot be read now: no leader is known.")
+	})
+}
+
+// layout returns the leader and the replicas of each bucket, as the coordinator knows them.
+func (l *realLog) layout() (byBucket map[int]*wire.MetadataResponse_Bucket) {
+	var m wire.MetadataResponse
+	req := &wire.MetadataRequest{Tables: []*wire.TablePath{{Database: &l.options.Database, Table: &l.options.Table}}}
+	require.NoError(l.t, l.client.CallCoordinator(l.t.Context(), wire.API_GET_METADATA, req, &m))
+
+	byBucket = map[int]*wire.MetadataResponse_Bucket{}
+	for _, b := range m.Tables[0].Buckets {
+		byBucket[int(b.GetBucket())] = b
+	}
+	return byBucket
+}
+
+func TestPausesInRealFailover(t *testing.T) {
+	testenv.Long(t)
+	t.Parallel() // it mostly waits for the cluster
+	const buckets = 3
+	cluster := flusstest.NewCluster(t, flusstest.ClusterOptions{
+		TabletServers: buckets, QuickStart: true, Config: map[string]string{"zookeeper.client.session-timeout": "15s"},
+	})
+	l := newRealLog(t, cluster, flussstore.Options{Buckets: buckets, Replicas: 2})
+	var desk helpDesk
+	w := desk.running(t, l.open(), "shop")
+	require.NoError(t, pause(t.Context(), l.open(), "mail"))
+
+	// A dead follower stalls appends too, so the orders go to a bucket without a replica there.
+	home := flussstore.BucketFor(ids.Pauses, buckets)
+	layout := l.layout()
+	victim := layout[home].GetLeader()
+	orders := 0
+	file := func() error {
+		for {
+			orders++
+			job := fmt.Sprint("order-", orders)
+			if !slices.Contains(layout[flussstore.BucketFor(job, buckets)].Replicas, victim) {
+				return do(t.Context(), w, job, "file")
+			}
+		}
+	}
+	require.NoError(t, file())
+
+	cluster.TabletServer(int(victim)).Kill()
+	time.Sleep(2 * time.Second) // No earlier reading is good any more.
+	require.NoError(t, file())
+	require.Equal(t, victim, l.layout()[home].GetLeader(), "the cluster hasn't noticed yet")
+	for l.layout()[home].GetLeader() == victim {
+		require.NoError(t, file())
+		time.Sleep(100 * time.Millisecond)
+	}
+
+	filed := desk.filed.Load()
+	operator := l.open()
+	require.NoError(t, pause(t.Context(), operator, "bank"))
+	requirePaused(t, file())
+	require.Equal(t, filed, desk.filed.Load())
+	resume(t, operator, "bank")
+	require.Eventually(t, func() bool { return desk.filed.Load() == filed+1 }, time.Minute, 10*time.Millisecond)
+}
