@@ -49,6 +49,11 @@ func (s *resolver) heedPauseUnlessInterrupted(ctx context.Context) error {
 	if err == nil || (s.pause == nil && s.engine.interruption(ctx) != nil) {
 		return nil
 	}
+
+	// The lookup that is repeated just before a resend may have found something to record.
+	if next := decide.Next(s.facts(s.journal.state.Action(s.action))); !waitsForResume(next) {
+		return errStartOver
+	}
 	return cmp.Or(s.leavePaused(ctx), err)
 }
 
