@@ -300,6 +300,20 @@ func TestRepeatedPauseOutlastsFailedResume(t *testing.T) {
 	})
 }
 
+func TestPauseRunsOutDuringItsAppend(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		log := memstore.New(&memstore.Options{Fault: func(op, _ string, _ []store.Event) (before, after error) {
+			if op == "Append" {
+				time.Sleep(2 * time.Second)
+			}
+			return nil, nil
+		}})
+		require.NoError(t, recovery.Pause(t.Context(), log, "bank", badRelease, time.Now().Add(time.Second)))
+		require.NoError(t, recovery.Resume(t.Context(), log, "bank", badRelease))
+		require.NoError(t, log.Delete(t.Context(), ids.Pauses))
+	})
+}
+
 func TestPauseReportsGap(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newShop(t)

@@ -3,6 +3,7 @@ package engine
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -121,8 +122,11 @@ func (e *Engine) changePause(ctx context.Context, c history.PauseChange,
 func (e *Engine) ClosePauses(ctx context.Context) error {
 	j := e.newJournal(ids.Pauses)
 	return j.update(ctx, func() error {
+		// If a pause ran out during the append of the last change, the stored index still shows it.
 		index := j.state.Index()
-		if !history.IsPauseEntry(index.State, index.Reason) || len(j.state.Pauses.At(j.clock.earliest())) > 0 {
+		someRanOut := slices.ContainsFunc(j.state.Pauses, func(p history.Pause) bool { return !p.Resume })
+		mayBeOpen := history.IsPauseEntry(index.State, index.Reason) || (someRanOut && j.state.Claim.Pause != nil)
+		if !mayBeOpen || len(j.state.Pauses.At(j.clock.earliest())) > 0 {
 			return nil
 		}
 		return j.append(ctx, history.Claim{})
