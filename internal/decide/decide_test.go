@@ -121,6 +121,11 @@ var (
 		a.AllowedUnderKey = true
 		a.Forced = 1
 	}}
+	stopped = value{"stopped", func(_ *Facts, a *history.Action) {
+		sent(a, 1)
+		held(a, receipt.ReasonCanceled)
+		a.Stop = &history.Resolution{Decision: history.Stop}
+	}}
 	inReview = value{"in review", func(_ *Facts, a *history.Action) { sent(a, 1); held(a, receipt.ReasonUnsafeRetry) }}
 	notAsked = value{"not asked", func(f *Facts, _ *history.Action) { f.HasLookup = true }}
 
@@ -202,6 +207,9 @@ var (
 )
 
 func describe(step Step, err error) string {
+	if errors.Is(err, ErrStopped) {
+		return "error\talready stopped"
+	}
 	if err != nil {
 		return "error\t" + errors.Unwrap(err).Error()
 	}
@@ -281,6 +289,10 @@ func TestGolden(t *testing.T) {
 			return describe(Report(f, report))
 		}},
 		{"What follows from a cancellation", []column{endedLogs}, func(f Facts) string { return describe(Cancel(f, intentlog.Cancellation{})) }},
+		{"What follows from a cancellation that may stop", []column{{"log", append(slices.Clone(endedLogs.values), refused, stopped)}}, func(f Facts) string {
+			return describe(Cancel(f, intentlog.Cancellation{Stop: true}))
+		}},
+		{"What follows after a stop", []column{{"log", []value{stopped}}, lookups, contracts, settings}, next},
 	} {
 		fmt.Fprintf(&b, "# %s\n", table.title)
 		w := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
@@ -305,7 +317,8 @@ func TestInvariants(t *testing.T) {
 	testenv.Sweep(t)
 	anyResponse := column{values: append([]value{{"none", func(*Facts, *history.Action) {}}}, responses.values...)}
 	targets := column{values: []value{unsent, {"no target", func(f *Facts, _ *history.Action) { f.NoTarget = errReset }}}}
-	each(Facts{}, history.Action{}, []column{logs, anyResponse, lookups, expiries, contracts, settings, targets}, func(f Facts) string {
+	anyLog := column{values: append([]value{stopped}, logs.values...)}
+	each(Facts{}, history.Action{}, []column{anyLog, anyResponse, lookups, expiries, contracts, settings, targets}, func(f Facts) string {
 		step := Next(f)
 		a := f.Action
 		holds := func(rule string, ok bool) {
@@ -321,6 +334,7 @@ func TestInvariants(t *testing.T) {
 		holds("a hold and a rejection have a reason", (step.Reason != "") == (step.Verb == Hold || step.Verb == Reject))
 		if step.Verb == Send || step.Resolve == history.Retry {
 			holds("nothing is sent after the expiry", !f.Expired())
+			holds("a stopped action is never sent", a.Stop == nil)
 			holds("a pending action is never sent", a.Accepted == "")
 		}
 		if step.Resolve == history.GiveUp && f.InDoubt == intentlog.AtLeastOnce {
