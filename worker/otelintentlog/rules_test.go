@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/require"
@@ -20,6 +21,7 @@ import (
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/internal/test/testenv"
 	"github.com/intentlog/intentlog/receipt"
+	"github.com/intentlog/intentlog/recovery"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/sqlitestore"
 	"github.com/intentlog/intentlog/worker"
@@ -45,6 +47,15 @@ func failAfterAction(t *testing.T, w *worker.Worker, _ string) {
 		_, err := j.Do(ctx, "charge", charge)
 		return errors.Join(err, failure)
 	}), failure)
+}
+
+// pausing makes one call and enqueues another, and then pauses a target.
+func pausing(target string) func(*testing.T, *worker.Worker, string) {
+	return func(t *testing.T, w *worker.Worker, file string) {
+		doOnce(t, w, file)
+		require.NoError(t, w.Enqueue(t.Context(), "order-1730", "charge", charge))
+		require.NoError(t, recovery.Pause(t.Context(), w.Log(), target, intentlog.Cancellation{}, time.Time{}))
+	}
 }
 
 func answering(err error) intentlog.Target {
@@ -77,6 +88,15 @@ var scenarios = []scenario{
 			require.NoError(t, w.Enqueue(t.Context(), "order-1729", "charge", charge))
 		},
 		alerts: []string{"IntentlogBacklog", "IntentlogStuck"},
+	},
+	{name: "paused", target: answering(receipt.ErrUnprocessed), run: pausing(charge.Target)},
+	{
+		name: "paused_elsewhere", target: answering(receipt.ErrUnprocessed), run: pausing("mail"),
+		alerts: []string{"IntentlogBacklog", "IntentlogHeld", "IntentlogStuck"},
+	},
+	{ // The end of the pause won't resolve this hold.
+		name: "paused_in_review", target: answering(errors.New("connection reset")), run: pausing(charge.Target),
+		alerts: []string{"IntentlogHeld", "IntentlogStuck"},
 	},
 	{name: "function_fails", target: answering(nil), run: failAfterAction, alerts: []string{"IntentlogUnfinished"}},
 	{
