@@ -225,33 +225,24 @@ func TestSlowAppendsNeedNoWitness(t *testing.T) {
 }
 
 func TestCostOfPauses(t *testing.T) {
-	// cost returns the rows and the fetches of an idle minute, and the rows of a busy one.
-	cost := func(t *testing.T, fake *flusstest.Fake, w *worker.Worker, firstJob int) (idleRows int64, idleFetches int, busyRows int64) {
+	onFake(t, func(t *testing.T, fake *flusstest.Fake, st *flussstore.Store) {
+		w := new(helpDesk).running(t, st, "shop")
 		end := fake.End(logPath, home)
-		fetches := fake.Count(wire.API_FETCH_LOG)
 		time.Sleep(time.Minute)
-		idleRows = fake.End(logPath, home) - end
-		idleFetches = fake.Count(wire.API_FETCH_LOG) - fetches
+		require.Equal(t, end, fake.End(logPath, home), "an idle worker writes nothing")
 		for n := range 240 {
-			require.NoError(t, do(t.Context(), w, jobIn(away, firstJob+n), "file"))
+			require.NoError(t, do(t.Context(), w, jobIn(away, n), "file"))
 			time.Sleep(250 * time.Millisecond)
 		}
-		return idleRows, idleFetches, fake.End(logPath, home) - end
-	}
+		require.Equal(t, end+40, fake.End(logPath, home), "one barrier for each reading")
+		require.NoError(t, w.Close())
 
-	onFake(t, func(t *testing.T, fake *flusstest.Fake, st *flussstore.Store) {
-		w := new(helpDesk).running(t, another(t, fake), "shop")
-		idleRows, fetches, busyRows := cost(t, fake, w, 0)
-		require.Zero(t, idleRows)
-		require.EqualValues(t, 40, busyRows)
-
-		for range 10 {
-			require.NoError(t, pause(t.Context(), st, "mail"))
-			resume(t, st, "mail")
-		}
-		time.Sleep(2 * time.Second)
-		_, fetchesAfter, _ := cost(t, fake, w, 240)
-		require.Less(t, fetchesAfter, fetches+60, "pauses that have ended aren't fetched again")
+		require.NoError(t, pause(t.Context(), st, "mail"))
+		resume(t, st, "mail")
+		fetches := fake.Count(wire.API_FETCH_LOG)
+		_, err := st.View(t.Context(), ids.Pauses)
+		require.NoError(t, err)
+		require.Equal(t, fetches+1, fake.Count(wire.API_FETCH_LOG), "it asks only for the end of the bucket")
 	})
 }
 
@@ -281,7 +272,11 @@ func TestBacklogStartsAfterResume(t *testing.T) {
 				}
 				require.NoError(t, recovery.Pause(t.Context(), st, "bank", intentlog.Cancellation{}, until))
 				for n := range jobs {
-					requirePaused(t, do(t.Context(), first, jobIn(n%2, n), "file"))
+					b := n % 2
+					if end == "until without a leader" {
+						b = away
+					}
+					requirePaused(t, do(t.Context(), first, jobIn(b, n), "file"))
 				}
 
 				time.Sleep(time.Until(ends) - time.Millisecond)
@@ -291,9 +286,7 @@ func TestBacklogStartsAfterResume(t *testing.T) {
 					resume(t, st, "bank")
 				case "until without a leader":
 					fake.Move(logPath, home, -1)
-					time.Sleep(10 * time.Second)
-					require.EqualValues(t, jobs/2, desk.filed.Load())
-					return
+					time.Sleep(5 * time.Second) // Each poll of that bucket takes a second to fail.
 				}
 				time.Sleep(2 * time.Second)
 				require.EqualValues(t, jobs, desk.filed.Load())
