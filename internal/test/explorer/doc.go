@@ -13,10 +13,10 @@
 // INTENTLOG_REQUIRE=time asks for the slow setups, as CI does. The race detector covers only two
 // contracts in all.
 //
-// Five variants each add one possibility to a contract that isn't large: two calls overlap, an
-// operator forces a retry, the intent expires, some workers lack ParseObject, or the target is
-// AtLeastOnce. Without -long, only a sample is explored. To keep the search finite, logs that
-// differ only in IDs, counters and exact times count as one state.
+// Seven variants each add one possibility to a contract that isn't large: two calls overlap, an
+// operator forces a retry, pauses the target or stops the action, the intent expires, some workers
+// lack ParseObject, or the target is AtLeastOnce. Without -long, only a sample is explored. To keep
+// the search finite, logs that differ only in IDs, counters and exact times count as one state.
 //
 // An action must not need manual review if the evidence determines its outcome, except in these
 // cases:

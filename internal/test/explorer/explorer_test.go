@@ -1,6 +1,7 @@
 package explorer
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/intentlog/intentlog/internal/decide"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/store"
 )
@@ -22,6 +24,8 @@ type move struct {
 	tick     tick
 	decision uint8
 	old      bool
+	stop     bool // for opCancel
+	pause    pause
 }
 
 type op uint8
@@ -33,6 +37,7 @@ const (
 	opWebhook
 	opCancel
 	opDecide
+	opPause
 	opTick
 
 	// These don't.
@@ -55,7 +60,12 @@ func (m move) String() string {
 	case opWebhook:
 		return fmt.Sprintf("a webhook reports: %s", m.answer)
 	case opCancel:
+		if m.stop {
+			return "an operator stops the action"
+		}
 		return "the program cancels the action"
+	case opPause:
+		return [...]string{"an operator resumes", "an operator pauses for a while", "an operator pauses"}[m.pause]
 	case opDecide:
 		return "an operator decides: " + decisions[m.decision]
 	case opTick:
@@ -110,6 +120,7 @@ type effect struct {
 	old      bool
 	status   history.Status
 	refused  bool
+	stopped  bool // a cancellation has said that the action is stopped
 }
 
 // scene is a real log and real calls for a state. Most states never need one.
@@ -269,7 +280,7 @@ func (x *explorer) moves(all []move, w *world) []move {
 		}
 		all = append(all, move{op: opCrash, index: uint8(i)})
 	}
-	if timeMayPass && (isRecorded || x.expires) {
+	if timeMayPass && (isRecorded || x.expires || log.pause == untilTick) {
 		all = append(all, move{op: opTick, tick: longTick})
 		if x.settles || x.expires {
 			all = append(all, move{op: opTick, tick: shortTick})
@@ -303,11 +314,27 @@ func (x *explorer) moves(all []move, w *world) []move {
 	if isRecorded {
 		all = append(all, move{op: opCancel})
 	}
+	return x.operatorMoves(all, w)
+}
+
+// operatorMoves appends what an operator can do next.
+func (x *explorer) operatorMoves(all []move, w *world) []move {
+	log := &x.logs.values[w.log]
 	if log.hasHold {
 		all = append(all, move{op: opDecide, decision: confirm}, move{op: opDecide, decision: reject})
-		if x.forced && !w.wasForced {
+		if (x.forced || w.isStopped) && !w.wasForced {
 			all = append(all, move{op: opDecide, decision: retry})
 		}
+	}
+	if x.stops && log.status != history.Unrequested {
+		all = append(all, move{op: opCancel, stop: true})
+	}
+
+	switch {
+	case log.pause != noPause:
+		all = append(all, move{op: opPause, pause: noPause})
+	case x.pauses && !log.isFinal:
+		all = append(all, move{op: opPause, pause: untilTick}, move{op: opPause, pause: untilResume})
 	}
 	return all
 }
@@ -349,7 +376,7 @@ func (x *explorer) advance(s *step) bool {
 
 			if c.id != 0 {
 				w.calls[i].overrun = true
-				w.calls[i].takenOver = c.takenOver || s.op == opStart || s.op == opAnswer
+				w.calls[i].takenOver = c.takenOver || s.op == opStart || s.op == opAnswer || s.stop
 			}
 		}
 	}
@@ -372,9 +399,18 @@ func (x *explorer) advance(s *step) bool {
 		if !s.effect.refused && !isDropped {
 			w.told.merge(toldBy(s.answer))
 		}
+	case opCancel:
+		w.isStopped = w.isStopped || s.effect.stopped
 	case opDecide:
+		w.isStopped = w.isStopped && (!s.effect.appended || s.decision != retry)
 		w.wasForced = w.wasForced || (s.effect.appended && s.decision == retry)
 		w.overruled = w.overruled || (s.effect.appended && s.decision != retry)
+	case opPause:
+		for i, c := range w.calls {
+			if c.id != 0 && x.waiters.values[c.id].wait == forLookup {
+				w.calls[i].waited = max(c.waited, briefTick)
+			}
+		}
 	case opTick:
 		x.pass(w, s.tick)
 	case opCrash:
@@ -536,6 +572,9 @@ func (x *explorer) run(n int32, m move) (scene, effect) {
 		r = x.play(sc)
 	case opWebhook, opCancel, opDecide, opTick:
 		r = x.intervene(before.moment, m)
+	case opPause:
+		r = x.intervene(before.moment, m)
+		require.NoError(x.t, r.err)
 	case opCrash:
 		r.moment = before.moment
 	default:
@@ -550,6 +589,7 @@ func (x *explorer) run(n int32, m move) (scene, effect) {
 		old:      next.old,
 		status:   r.status,
 		refused:  isRefusal(r.err),
+		stopped:  errors.Is(r.err, decide.ErrStopped),
 	}
 	switch {
 	case r.wait != forNothing:

@@ -30,7 +30,7 @@ const (
 )
 
 func (t tick) duration() time.Duration {
-	return [...]time.Duration{0, 15 * time.Minute, 4 * time.Hour}[t]
+	return [...]time.Duration{0, 2 * time.Second, 15 * time.Minute, 4 * time.Hour}[t]
 }
 
 // epoch is the store's time in the first state.
@@ -39,18 +39,48 @@ var epoch = time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
 // moment is the log at one time.
 type moment struct {
 	records []store.Record
+	pauses  pauses
 	now     time.Time
 }
 
-func (m moment) history() store.History {
-	h := store.History{Job: jobID, Records: m.records, Now: m.now}
-	if n := len(m.records); n > 0 {
-		h.Head = store.Head{Events: int32(n), Last: m.records[n-1].EventID}
+// pauses is the job of the pauses, and what the operator was told about them.
+type pauses struct {
+	records []store.Record
+	ends    time.Time // when the last pause that has returned is over
+}
+
+// pause is how long the current pause lasts.
+type pause uint8
+
+const (
+	noPause pause = iota
+	untilTick
+	untilResume
+)
+
+func (p pause) duration() time.Duration {
+	return [...]time.Duration{untilTick: 5 * time.Minute, untilResume: 100 * endless}[p]
+}
+
+func (m moment) pause() pause {
+	switch left := m.pauses.ends.Sub(m.now); {
+	case left <= 0:
+		return noPause
+	case left <= untilTick.duration():
+		return untilTick
+	}
+	return untilResume
+}
+
+func historyOf(job string, records []store.Record, now time.Time) store.History {
+	h := store.History{Job: job, Records: records, Now: now}
+	if n := len(records); n > 0 {
+		h.Head = store.Head{Events: int32(n), Last: records[n-1].EventID}
 	}
 	return h
 }
 
-// tape is a store with one job, whose log and clock the explorer can replace.
+// tape is a store with one job and the pauses, whose log and clock the explorer can replace.
 //
 // A call takes a random ID each time that it is replayed. So that it still recognizes its own
 // events, the tape stores them under an alias, and translates.
@@ -58,16 +88,17 @@ type tape struct {
 	store.WorkerStore // the other methods are never called
 
 	records   []store.Record
+	pauses    pauses
 	offset    time.Duration // of the store's clock from the local one
 	id, alias string
 	closed    bool
 }
 
 func newTape(m moment, alias string) *tape {
-	return &tape{records: m.records, offset: time.Until(m.now), alias: alias}
+	return &tape{records: m.records, pauses: m.pauses, offset: time.Until(m.now), alias: alias}
 }
 
-func (t *tape) moment() moment { return moment{t.records, time.Now().Add(t.offset)} }
+func (t *tape) moment() moment { return moment{t.records, t.pauses, time.Now().Add(t.offset)} }
 
 func rename(e store.Event, from, to string) store.Event {
 	if from != "" && to != "" {
@@ -77,17 +108,21 @@ func rename(e store.Event, from, to string) store.Event {
 	return e
 }
 
-func (t *tape) Load(context.Context, string) (store.History, error) {
+func (t *tape) Load(_ context.Context, job string) (store.History, error) {
 	if t.closed {
 		return store.History{}, store.ErrClosed
 	}
 
 	m := t.moment()
+	if job == ids.Pauses {
+		return historyOf(job, m.pauses.records, m.now), nil
+	}
+
 	m.records = slices.Clone(m.records)
 	for i := range m.records {
 		m.records[i].Event = rename(m.records[i].Event, t.alias, t.id)
 	}
-	return m.history(), nil
+	return historyOf(job, m.records, m.now), nil
 }
 
 func (t *tape) View(ctx context.Context, job string) (store.History, error) { return t.Load(ctx, job) }
@@ -97,6 +132,11 @@ func (t *tape) Append(_ context.Context, job string, after store.Head, events []
 	switch {
 	case t.closed:
 		return now, store.ErrClosed
+	case job == ids.Pauses: // One operator makes these appends, so they never conflict.
+		for _, e := range events {
+			t.pauses.records = append(slices.Clip(t.pauses.records), store.Record{CommitMS: now.UnixMilli(), Event: e})
+		}
+		return now, nil
 	case int(after.Events) != len(t.records):
 		return now, store.ErrConflict
 	}
@@ -229,8 +269,9 @@ func (s setup) play(sc script) result {
 		if len(cues) > 0 {
 			next := cues[0]
 			cues = cues[1:]
+			log.records = next.records // This comes first, because a call that waits may give its grant back.
+			log.pauses = next.pauses
 			time.Sleep(next.now.Sub(log.moment().now))
-			log.records = next.records
 			return next.answer.values()
 		}
 
@@ -328,7 +369,9 @@ func (s setup) intervene(at moment, m move) result {
 	case opWebhook:
 		out, err = e.Report(ctx, jobID, actionName, []byte(m.answer.String()))
 	case opCancel:
-		out, err = e.Cancel(ctx, jobID, actionName, intentlog.Cancellation{})
+		out, err = e.Cancel(ctx, jobID, actionName, intentlog.Cancellation{Stop: m.stop})
+	case opPause:
+		err = changePause(ctx, e, log, m.pause)
 	case opDecide:
 		out, err = e.Action(ctx, jobID, actionName)
 		if err == nil {
@@ -337,6 +380,20 @@ func (s setup) intervene(at moment, m move) result {
 		out = engine.Outcome{}
 	}
 	return result{moment: log.moment(), status: out.Status, err: err}
+}
+
+// changePause pauses the target, or resumes it for noPause.
+func changePause(ctx context.Context, e *engine.Engine, log *tape, p pause) error {
+	var until time.Time
+	log.pauses.ends = log.moment().now.Add(p.duration())
+	switch p {
+	case noPause:
+		log.offset += briefTick.duration() // A waiting call must not depend on the age of its reading.
+		return e.Resume(ctx, "bank", "ada", "")
+	case untilTick:
+		until = log.pauses.ends
+	}
+	return e.Pause(ctx, "bank", "ada", "wrong prices", until)
 }
 
 // The decisions of an operator.
@@ -355,6 +412,8 @@ type summary struct {
 	hasHold bool // an operator can decide
 	ended   bool // the job can be deleted
 	isFinal bool // the action must never be sent again
+	pause   pause
+	stopped bool
 
 	needsDecision bool // the hold isn't expected to resolve by itself
 
@@ -393,7 +452,7 @@ func extend(job history.Job, records []store.Record) (history.Job, error) {
 // summarize describes the log m, in which the job has the given state.
 func (s setup) summarize(m moment, job *history.Job) (summary, error) {
 	if len(job.Actions) == 0 {
-		return summary{}, nil
+		return summary{pause: m.pause()}, nil
 	}
 
 	a := job.Actions[0]
@@ -408,6 +467,8 @@ func (s setup) summarize(m moment, job *history.Job) (summary, error) {
 		requests:  a.Requests(),
 		reference: a.Reference,
 		resent:    a.SettingRetries,
+		pause:     m.pause(),
+		stopped:   a.Stop != nil,
 	}
 	sum.needsDecision = sum.hasHold && !out.AutoResolves
 	isRecorded := func(text string) bool {
@@ -461,6 +522,7 @@ func reduce(a history.Action) history.Action {
 	a.Digest = ""
 	a.Detail = ""
 	a.HoldID = ""
+	a.Stop = nil // The summary has that.
 	a.RequestedMS = 0
 	a.EmittedMS = 0
 	a.SettledMS = 0

@@ -18,6 +18,8 @@ type setup struct {
 	expires    bool // the intent expires
 	oldReplica bool // some workers have the contract without its ParseObject
 	resends    bool // the target's InDoubt is AtLeastOnce
+	pauses     bool // an operator may pause the target, for a while or until a resume
+	stops      bool // an operator may stop the action, and undo that with a retry
 }
 
 // api is the way in which the program uses the library.
@@ -48,6 +50,8 @@ func (s setup) String() string {
 		{"expires", s.expires},
 		{"old", s.oldReplica},
 		{"resends", s.resends},
+		{"pauses", s.pauses},
+		{"stops", s.stops},
 	} {
 		if option.on {
 			names = append(names, option.name)
@@ -80,13 +84,14 @@ type world struct {
 	wasForced    bool // an operator or AtLeastOnce had the request sent again
 	overruled    bool // an operator decided the outcome, perhaps wrongly
 	wasRejected  bool // the library has said that the action had no effect
+	isStopped    bool // the library has said that it has stopped the action, and no retry has undone that
 }
 
 // call is a call of the library that is waiting for a response or a lookup.
 type call struct {
 	id        callID  // zero if there is no such call
 	overrun   bool    // others have appended to the log since it began to wait
-	takenOver bool    // one of them was another call, and not a webhook or an operator
+	takenOver bool    // one of them was another call, and not a webhook or a decision
 	waited    tick    // the longest time that has passed since then
 	request   uint8   // the request whose response it is waiting for
 	seen      objects // the service's objects when its lookup began
@@ -169,7 +174,8 @@ func (a answer) String() string {
 type tick uint8
 
 const (
-	shortTick tick = iota + 1 // more than SettlesWithin, and past the intent's expiry
+	briefTick tick = iota + 1 // as long as a pause takes to hold
+	shortTick                 // more than SettlesWithin, and past the intent's expiry
 	longTick                  // also more than KeyTTL and PendingLimit
 )
 

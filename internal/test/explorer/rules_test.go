@@ -1,6 +1,8 @@
 package explorer
 
 import (
+	"cmp"
+
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/receipt"
 )
@@ -39,11 +41,7 @@ type step struct {
 
 // brokenRule returns the first rule that a step breaks, or "".
 func (s *step) brokenRule() string {
-	if rule := s.safety(); rule != "" {
-		return rule
-	}
-
-	if rule := s.atLeastOnce(); rule != "" {
+	if rule := cmp.Or(s.safety(), s.pausing(), s.stopping(), s.atLeastOnce()); rule != "" {
 		return rule
 	}
 
@@ -83,6 +81,46 @@ func (s *step) safety() string {
 	return ""
 }
 
+// pausing checks the promises of a pause.
+func (s *step) pausing() string {
+	isSending := s.effect.wait == forResponse
+	isNew := s.before.status == history.Unrequested
+	findsUnsent := s.op == opStart && s.before.requests == 0 && !s.before.isFinal && !s.expires && !s.from.isStopped
+	switch {
+	case s.before.pause == noPause && findsUnsent && s.before.status != history.Held && !isSending && !s.effect.old:
+		return "an unsent request is sent unless a pause lasts"
+	case s.before.pause == noPause:
+		return ""
+	case isSending:
+		return "no request starts while a pause lasts"
+	case findsUnsent && (s.effect.newHold || s.after.requests > 0 || (s.effect.appended && !isNew)):
+		return "a pause adds no hold or event for an unsent request"
+	case findsUnsent && s.after.status == history.Unrequested:
+		return "a call records its request during a pause"
+	case s.after.resent > s.before.resent:
+		return "a pause doesn't use up a resend"
+	}
+	return ""
+}
+
+// stopping checks the promises of a stop.
+func (s *step) stopping() string {
+	isUndo := s.op == opDecide && s.decision == retry && s.from.isStopped
+	switch {
+	case s.effect.wait == forResponse && s.from.isStopped:
+		return "a stopped action is never sent again, unless an operator retries it"
+	case s.stop && !s.before.isFinal && !s.effect.stopped && s.after.status != history.Rejected:
+		return "an action that could still be sent is canceled or stopped"
+	case s.effect.stopped && !s.after.hasHold:
+		return "a stopped action is on hold at once"
+	case s.after.stopped && !s.before.stopped && !s.stop:
+		return "only those who ask for it stop an action"
+	case isUndo && !s.before.isFinal && !s.before.expired && s.after.stopped:
+		return "a retry undoes a stop"
+	}
+	return ""
+}
+
 // atLeastOnce checks the promises of that setting. The search ends before the resends run out.
 func (s *step) atLeastOnce() string {
 	if !s.resends {
@@ -95,10 +133,12 @@ func (s *step) atLeastOnce() string {
 	switch {
 	case s.after.resent > s.before.resent && !s.after.rested:
 		return "a resend follows a wait"
-	case isAbandoned && !wasRefused && !s.before.expired:
+	case isAbandoned && !wasRefused && !s.before.expired && !s.from.isStopped:
 		return "doubt alone never abandons an action"
 	case isLeftHeld && s.before.expired:
 		return "an action in doubt isn't held past its expiry"
+	case s.from.isStopped || s.before.pause != noPause:
+		return ""
 	case isLeftHeld && s.after.rested:
 		return "a request is resent once its wait is over"
 	case isLeftHeld && s.after.needsDecision:
@@ -188,7 +228,7 @@ func (s *step) progress() string {
 
 // hasExit reports whether an operator can end the job, even if the service never answers again.
 func (s setup) hasExit(m moment, job history.Job) (bool, error) {
-	const patience = 5
+	const patience = 6
 	for range patience {
 		var err error
 		job, err = extend(job, m.records)
@@ -204,6 +244,8 @@ func (s setup) hasExit(m moment, job history.Job) (bool, error) {
 			m = s.intervene(m, move{op: opDecide, decision: confirm}).moment
 		case sum.hasHold:
 			m = s.intervene(m, move{op: opDecide, decision: reject}).moment
+		case sum.pause != noPause:
+			m = s.intervene(m, move{op: opPause, pause: noPause}).moment
 		default:
 			m.now = m.now.Add(longTick.duration())
 			m = s.playUnanswered(m)

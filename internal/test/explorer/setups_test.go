@@ -71,7 +71,10 @@ func (s setup) isLarge() bool { return s.judged && (s.repeatable || (s.settles &
 
 // isSlow reports whether a setup takes seconds, as most do if they have both a retry and objects to
 // judge.
-func (s setup) isSlow() bool { return s.isLarge() || (s.judged && (s.key || s.forced || s.resends)) }
+func (s setup) isSlow() bool {
+	isStoppedInManyWays := s.stops && (s.pauses || s.lookup || s.judged)
+	return s.isLarge() || (s.judged && (s.key || s.forced || s.resends)) || isStoppedInManyWays
+}
 
 // quickSetups returns the 33 small contracts, the two simplest large ones, and a sample of the
 // options.
@@ -90,6 +93,12 @@ func quickSetups() []setup {
 		setup{resends: true, judged: true},
 		setup{resends: true, expires: true},
 		setup{resends: true, lookup: true, expires: true},
+		setup{key: true, pauses: true},
+		setup{resends: true, pauses: true},
+		setup{repeatable: true, stops: true},
+		setup{resends: true, stops: true},
+		setup{lookup: true, pauses: true, stops: true},
+		setup{settles: true, lookup: true, stops: true},
 	)
 }
 
@@ -109,11 +118,25 @@ func longSetups() []setup {
 		}
 		if !c.judged || (!c.key && !c.settles) {
 			add(func(s *setup) { s.forced = true })
+			add(func(s *setup) { s.pauses = true })
+			add(func(s *setup) { s.stops = true })
 			add(func(s *setup) { s.overlap = true })
 			add(func(s *setup) { s.resends = true })
 			add(func(s *setup) {
 				s.resends = true
 				s.expires = true
+			})
+		}
+		if !c.judged && !c.key {
+			add(func(s *setup) {
+				s.pauses = true
+				s.stops = true
+				s.expires = true
+			})
+			add(func(s *setup) {
+				s.pauses = true
+				s.stops = true
+				s.resends = true
 			})
 		}
 	}

@@ -9,10 +9,10 @@ import (
 	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 
-	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/internal/engine"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/httpcall"
+	"github.com/intentlog/intentlog/internal/ids"
 	"github.com/intentlog/intentlog/internal/test/testenv"
 	"github.com/intentlog/intentlog/store"
 )
@@ -21,7 +21,8 @@ import (
 // ended is often wrong (guarantees 4, 6 and 9).
 func TestEngine(t *testing.T) {
 	simulate(t, testenv.Sample(t, *runs), func(w *world) {
-		w.run(func(i int) func(job string) { return w.process(fmt.Sprint("worker-", i%3), w.intN(3) == 0).call })
+		calls := w.run(func(i int) func(job string) { return w.process(fmt.Sprint("worker-", i%3), w.intN(3) == 0).call })
+		w.checkQuietPause(calls)
 		w.recoverAll()
 	})
 }
@@ -73,7 +74,8 @@ func (p *process) call(job string) {
 	case 7:
 		_ = p.Enqueue(ctx, job, name, p.request(name))
 	case 8:
-		out, _ := p.Cancel(ctx, job, name, intentlog.Cancellation{})
+		out, err := p.Cancel(ctx, job, name, p.cancellation())
+		p.checkCancel(ids.Action(job, name), err)
 		p.checkOutcome(out)
 	default:
 		out, _ := p.Do(ctx, job, p.want(name))

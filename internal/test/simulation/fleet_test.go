@@ -35,7 +35,7 @@ func TestFleet(t *testing.T) {
 		}
 
 		time.Sleep(runTime)
-		w.stopFaults()
+		w.endFaults()
 		time.Sleep(15 * time.Minute)
 
 		f.checkHoldsReported()
@@ -198,7 +198,8 @@ func (f *fleet) step(ctx context.Context, p *incarnation, j *worker.Job, name st
 
 	isDropped := intentlog.IsPermanent(err)
 	if err != nil && f.intN(4) == 0 {
-		canceled := p.Cancel(ctx, j.ID(), name, intentlog.Cancellation{})
+		canceled := p.Cancel(ctx, j.ID(), name, f.cancellation())
+		f.checkCancel(action, canceled)
 		isDropped = isDropped || canceled == nil || errors.Is(canceled, intentlog.ErrNotRecorded)
 	}
 	if isDropped {

@@ -58,7 +58,7 @@ func (r *rng) stopFaults() {
 	r.calm = true
 }
 
-// log is the store that all processes share. It counts the retries that were allowed.
+// log is the store that all processes share. It keeps track of retries and stops.
 type log struct {
 	*rng
 	truth *memstore.Store
@@ -67,7 +67,8 @@ type log struct {
 	partial bool
 
 	mu      sync.Mutex
-	allowed map[string]int // requests beyond the first, by action
+	allowed map[string]int  // requests beyond the first, by action
+	stops   map[string]bool // the actions that were stopped, and whether that still holds
 }
 
 // append stores events as they arrive.
@@ -80,11 +81,32 @@ func (l *log) append(job string, after store.Head, events []store.Event, x store
 	}
 	for i := range events {
 		var r history.Resolution
-		if events[i].Type == store.HoldResolved && json.Unmarshal([]byte(events[i].Detail), &r) == nil && r.Decision == history.Retry && r.By != history.ByLookup {
-			l.allowed[events[i].ActionID]++
+		if events[i].Type == store.HoldResolved && json.Unmarshal([]byte(events[i].Detail), &r) == nil {
+			l.noteDecision(events[i].ActionID, r)
 		}
 	}
 	return now, nil
+}
+
+func (l *log) noteDecision(action string, r history.Resolution) {
+	if r.Decision == history.Retry && r.By != history.ByLookup {
+		l.allowed[action]++
+	}
+
+	switch {
+	case r.Decision == history.Stop:
+		l.stops[action] = true
+	case r.Decision == history.Retry && r.By == "ada" && l.stops[action]:
+		l.stops[action] = false
+	}
+}
+
+// stopOf reports whether an action is stopped, and whether it ever was.
+func (l *log) stopOf(action string) (isStopped, wasEver bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	isStopped, wasEver = l.stops[action]
+	return isStopped, wasEver
 }
 
 // retries returns the number of retries that were allowed for an action.

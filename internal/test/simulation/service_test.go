@@ -47,7 +47,7 @@ func (p promises) needsReview(reason receipt.Reason) bool {
 	switch {
 	case reason == receipt.ReasonRetryRejected || reason == receipt.ReasonOverdue:
 		return true
-	case reason == receipt.ReasonExpired:
+	case reason == receipt.ReasonExpired || reason == receipt.ReasonCanceled:
 		return p.inDoubt == 0
 	case p.inDoubt == intentlog.AtLeastOnce || p.settles > 0:
 		return reason == receipt.ReasonUnexpectedResponse // the gateway's page with status 200, which stops their resends

@@ -48,11 +48,12 @@ func simulate(t *testing.T, runs int, run func(*world)) {
 // runTime is the duration of a run, and newJob the interval between new jobs.
 const runTime, newJob = 10 * time.Minute, time.Minute
 
-// run lets several processes work on a few jobs until the faults end.
-func (w *world) run(process func(i int) (call func(job string))) {
+// run lets several processes work on a few jobs until the faults end. It returns their calls.
+func (w *world) run(process func(i int) (call func(job string))) (calls []func(job string)) {
 	begun := time.Now()
 	for i := range 2 + w.intN(4) {
 		call := process(i)
+		calls = append(calls, call)
 		for range 2 {
 			w.callers.Go(func() {
 				for time.Since(begun) < runTime {
@@ -63,6 +64,7 @@ func (w *world) run(process func(i int) (call func(job string))) {
 		}
 	}
 	time.Sleep(runTime)
-	w.stopFaults()
-	time.Sleep(10 * time.Minute)
+	w.endFaults()
+	time.Sleep(5 * time.Minute)
+	return calls
 }

@@ -25,13 +25,14 @@ import (
 // retention, alongside programs that use package recovery.
 func TestWorkers(t *testing.T) {
 	simulate(t, testenv.Sample(t, max(1, *runs/3)), func(w *world) {
-		w.run(func(i int) func(job string) {
+		calls := w.run(func(i int) func(job string) {
 			if w.intN(3) == 0 {
 				return (&ownLoop{network{w, newHandle(w.log, w.over, w.intN(3) == 0)}}).call
 			}
 			return w.worker(fmt.Sprint("worker-", i), w.intN(3) == 0).call
 		})
 		last := w.worker("last", false)
+		w.checkBacklogStarts(w.checkQuietPause(append(calls, last.call)))
 		for round := 0; len(w.open()) > 0; round++ {
 			require.Less(w, round, 100, "still open: %v", w.open())
 			if w.inDoubt != 0 { // Package recovery has no such setting.
@@ -97,9 +98,7 @@ func (f *incarnation) call(job string) {
 	case 4:
 		_ = f.Enqueue(ctx, job, name, in)
 	case 5:
-		if f.Cancel(ctx, job, name, intentlog.Cancellation{}) == nil {
-			f.check(action, noEffect)
-		}
+		f.checkCancel(action, f.Cancel(ctx, job, name, f.cancellation()))
 	case 6:
 		_, err := f.Receipt(ctx, job, name)
 		f.checkResult(action, err)
@@ -198,6 +197,7 @@ func (p *ownLoop) send(ctx context.Context, claim *recovery.Claim) {
 	req, err := http.NewRequest(claim.Intent.Method, bankURL+claim.Intent.Path, bytes.NewReader(claim.Intent.Payload))
 	require.NoError(p, err)
 	if p.intN(2) == 0 {
+		p.pause(10 * time.Second)
 		_, err := claim.Do(&http.Client{Transport: p.network}, req)
 		p.checkError(claim.Intent.Action, err)
 		return

@@ -29,13 +29,15 @@ type world struct {
 	*testing.T
 	*rng
 	*service
-	log     *log
-	clock   func() time.Time // of the log
-	seed    uint64
-	callers sync.WaitGroup
-	over    chan struct{}   // closed at the end
-	running context.Context // ends then too
-	stop    context.CancelFunc
+	log      *log
+	clock    func() time.Time // of the log
+	seed     uint64
+	callers  sync.WaitGroup
+	operator sync.WaitGroup // who pauses and stops
+	paused   promisedPauses
+	over     chan struct{}   // closed at the end
+	running  context.Context // ends then too
+	stop     context.CancelFunc
 
 	mu       sync.Mutex
 	windows  map[string]int    // requests of a process that froze after its last read, by action
@@ -51,11 +53,16 @@ func newWorld(t *testing.T, p promises, seed uint64) *world {
 	clock := func() time.Time { return time.Now().Add(ahead) }
 	w := &world{
 		T: t, seed: seed, rng: r, clock: clock, over: make(chan struct{}),
-		log:     &log{rng: r, truth: memstore.New(&memstore.Options{Now: clock}), partial: r.intN(2) == 0, allowed: map[string]int{}},
+		log:     &log{rng: r, truth: memstore.New(&memstore.Options{Now: clock}), partial: r.intN(2) == 0, allowed: map[string]int{}, stops: map[string]bool{}},
+		paused:  promisedPauses{ends: map[string]time.Time{}},
 		windows: map[string]int{}, verdicts: map[string]string{}, results: map[string]string{}, deleted: map[string]bool{}, seen: map[string]int{},
 	}
 	w.running, w.stop = context.WithCancel(context.Background())
 	w.service = &service{promises: p, rng: r, ledger: map[string][]*payout{}, lastArrival: map[string]time.Time{}, webhook: w.webhook}
+	if seed%2 == 0 {
+		w.operator.Go(w.operatePauses)
+		w.operator.Go(w.operateStops)
+	}
 	return w
 }
 
@@ -105,16 +112,26 @@ type network struct {
 }
 
 // RoundTrip checks a request before it is sent. The process may have frozen after its last read of
-// the log, and no log can close that window. Any other stale view is an error.
+// the log, and no log can close that window. Any other stale view is an error. A pause needs no
+// such allowance, because the engine measures the age of its reading after the last freeze.
 func (n network) RoundTrip(r *http.Request) (*http.Response, error) {
 	if action := r.Header.Get("Idempotency-Key"); action != "" {
 		n.count("requests")
+		if n.paused.coverBank(n.clock()) {
+			n.Errorf("%s was sent during a pause, at %s", action, n.clock().UTC().Format("15:04:05.000"))
+		}
+
 		job, _ := ids.Split(action)
 		j := n.truth(job)
+		isStopped, wasStopped := n.log.log.stopOf(action)
 		n.log.mu.Lock()
 		last := n.log.views[job]
 		n.log.mu.Unlock()
 		switch {
+		case j.Head == last.head && isStopped:
+			n.Errorf("%s was sent, although it is stopped", action)
+		case j.Head == last.head && wasStopped:
+			n.count("stops undone")
 		case j.Head == last.head:
 		case time.Since(last.at) <= 100*time.Millisecond: // For this long, the engine trusts a new claim without another read.
 			n.mu.Lock()
@@ -216,7 +233,7 @@ func (w *world) verify() {
 	require.NoError(w, w.log.truth.Scan(w.Context(), true, func(h store.History) error {
 		j, err := history.Read(&h)
 		err = errors.Join(err, h.CheckComplete())
-		if err == nil && !j.Over() && j.Urgent() == nil {
+		if err == nil && !j.Over() && j.Urgent() == nil && h.Job != ids.Pauses {
 			err = fmt.Errorf("%s has not ended", j)
 		}
 		for i := range j.Actions {
@@ -258,8 +275,8 @@ func (w *world) checkAtLeastOnce(h store.History) {
 		switch waited := time.Duration(r.CommitMS-a.LastSendMS) * time.Millisecond; {
 		case d.Decision == history.Retry && waited < 10*time.Second:
 			w.Errorf("%s was resent after %s", a.ID, waited)
-		case d.Decision == history.GiveUp && req.Expires.IsZero() && a.Hold.Reason != receipt.ReasonRetryRejected:
-			w.Errorf("%s was abandoned for %s, although it wasn't refused and never expires", a.ID, a.Hold.Reason)
+		case d.Decision == history.GiveUp && req.Expires.IsZero() && a.Stop == nil && a.Hold.Reason != receipt.ReasonRetryRejected:
+			w.Errorf("%s was abandoned for %s, although it wasn't refused or stopped, and never expires", a.ID, a.Hold.Reason)
 		}
 	}
 }
@@ -270,6 +287,7 @@ func (w *world) end() {
 	w.stop()
 	close(w.over)
 	w.callers.Wait()
+	w.operator.Wait()
 	time.Sleep(10 * time.Minute)
 	if w.Failed() {
 		w.logHistories()
