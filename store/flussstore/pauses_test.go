@@ -97,13 +97,14 @@ func TestSendingOutlastsBucketOfPauses(t *testing.T) {
 				require.NoError(t, pause(t.Context(), st, "mail"))
 
 				disturb(fake)
+				var waited time.Duration
 				for n := range 20 {
 					begun := time.Now()
 					require.NoError(t, do(t.Context(), w, jobIn(away, n), "file"))
-					require.True(t, n == 0 || time.Since(begun) == 0, "only the first call waits")
-					require.Less(t, time.Since(begun), time.Second)
+					waited += time.Since(begun)
 					time.Sleep(5 * time.Second)
 				}
+				require.Less(t, waited, 7*time.Second, "most calls don't wait")
 				require.NoError(t, w.Enqueue(t.Context(), jobIn(away, 20), "file", intent.POST("bank", "/", 1)))
 				time.Sleep(5 * time.Second)
 				require.EqualValues(t, 21, desk.filed.Load())

@@ -36,7 +36,7 @@ func TestFleet(t *testing.T) {
 
 		time.Sleep(runTime)
 		w.endFaults()
-		time.Sleep(15 * time.Minute)
+		time.Sleep(12 * time.Minute)
 
 		f.checkHoldsReported()
 		for _, r := range replicas {

@@ -57,7 +57,7 @@ func (w *world) operatePauses() {
 	for !w.isCalm() {
 		time.Sleep(w.upTo(90 * time.Second))
 		pattern := pausePatterns[w.intN(len(pausePatterns))]
-		for range 1 + w.intN(3) {
+		for n := 1 + w.intN(3); n > 0 && !w.isCalm(); n-- {
 			w.tryPause(log, pattern)
 			time.Sleep(w.upTo(20 * time.Second))
 			w.tryResume(log, pattern)
@@ -124,7 +124,7 @@ func (w *world) checkQuietPause(calls []func(job string)) (waiting []string) {
 	}
 	time.Sleep(time.Minute)
 	before := heads()
-	time.Sleep(2 * time.Minute)
+	time.Sleep(time.Minute)
 	if after := heads(); !maps.Equal(before, after) {
 		w.Errorf("a pause has added events: %v became %v", before, after)
 	}

@@ -65,6 +65,6 @@ func (w *world) run(process func(i int) (call func(job string))) (calls []func(j
 	}
 	time.Sleep(runTime)
 	w.endFaults()
-	time.Sleep(5 * time.Minute)
+	time.Sleep(3 * time.Minute)
 	return calls
 }
