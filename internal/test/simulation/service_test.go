@@ -45,9 +45,9 @@ var allPromises = []promises{
 // needsReview reports whether a hold may remain after the faults have ended.
 func (p promises) needsReview(reason receipt.Reason) bool {
 	switch {
-	case reason == receipt.ReasonRetryRejected || reason == receipt.ReasonOverdue:
+	case reason == receipt.ReasonRetryRejected || reason == receipt.ReasonOverdue || reason == receipt.ReasonCanceled:
 		return true
-	case reason == receipt.ReasonExpired || reason == receipt.ReasonCanceled:
+	case reason == receipt.ReasonExpired:
 		return p.inDoubt == 0
 	case p.inDoubt == intentlog.AtLeastOnce || p.settles > 0:
 		return reason == receipt.ReasonUnexpectedResponse // the gateway's page with status 200, which stops their resends

@@ -275,8 +275,10 @@ func (w *world) checkAtLeastOnce(h store.History) {
 		switch waited := time.Duration(r.CommitMS-a.LastSendMS) * time.Millisecond; {
 		case d.Decision == history.Retry && waited < 10*time.Second:
 			w.Errorf("%s was resent after %s", a.ID, waited)
-		case d.Decision == history.GiveUp && req.Expires.IsZero() && a.Stop == nil && a.Hold.Reason != receipt.ReasonRetryRejected:
-			w.Errorf("%s was abandoned for %s, although it wasn't refused or stopped, and never expires", a.ID, a.Hold.Reason)
+		case a.Stop != nil:
+			w.Errorf("the setting has decided %s, which an operator had stopped", a.ID)
+		case d.Decision == history.GiveUp && req.Expires.IsZero() && a.Hold.Reason != receipt.ReasonRetryRejected:
+			w.Errorf("%s was abandoned for %s, although it wasn't refused, and never expires", a.ID, a.Hold.Reason)
 		}
 	}
 }
