@@ -381,6 +381,6 @@ func TestConsoleAnswersWithoutLeader(t *testing.T) {
 
 		begun := time.Now()
 		require.Contains(t, visit(t, in.st, in.w, "/list", nil), "1 request on hold")
-		require.LessOrEqual(t, time.Since(begun), 5*time.Second)
+		require.LessOrEqual(t, time.Since(begun), 6*time.Second, "a second for each read of the page, including its dry run")
 	})
 }
