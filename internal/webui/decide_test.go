@@ -19,6 +19,7 @@ import (
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
+	"github.com/intentlog/intentlog/internal/ids"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/memstore"
@@ -291,14 +292,14 @@ func firstHold(page string) string {
 	return regexp.MustCompile(`name="hold" value="([^"]+)"`).FindStringSubmatch(page)[1]
 }
 
-// flakyLog fails the next read of a job after it has been told to.
+// flakyLog fails the next read of a user's job after it has been told to.
 type flakyLog struct {
 	store.WorkerStore
 	failNext atomic.Bool
 }
 
 func (l *flakyLog) View(ctx context.Context, job string) (store.History, error) {
-	if l.failNext.Swap(false) {
+	if job != ids.Pauses && l.failNext.Swap(false) {
 		return store.History{}, io.ErrClosedPipe
 	}
 	return l.WorkerStore.View(ctx, job)
