@@ -26,12 +26,16 @@ func findCommand(t *tool) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "find [TEXT]",
 		Short: "Search for requests by customer, amount, operator or any other text",
-		Long: `Search IDs, requests, responses and operators' decisions for TEXT. Case, accents, spaces and
-punctuation don't matter, but exact matches come first. Unlike list, this command includes jobs that
-have ended. It prints one row for each request, and then counts them by state.
+		Long: `Search IDs, requests, responses and operators' decisions for TEXT. A request is found if one
+of its values has the text, or if each word is in one of them. Case, accents, spaces and punctuation
+don't matter, but a short number isn't found inside a longer one. Holds come first, then whole values.
+
+Unlike list, this command includes jobs that have ended. It prints one row for each request, and then
+counts them by state. It exits with status 1 if it runs out of time.
 
 --since, --until and --decided take a date or a time in UTC, such as "2026-12-28 14:05", or an age
-such as 12h or 7d. If --until is a date, that day is included.`,
+such as 12h or 7d. If --until is a date, that day is included. With --decided, the other two mean the
+time of the decision, and --since replaces its period.`,
 		Example: "  intentctl find nordwind\n  intentctl find --target bank --since 7d\n  intentctl find --job payroll-12/ --state refused\n  intentctl find --decided 12h",
 		RunE:    t.run(f.find),
 	}
@@ -102,8 +106,11 @@ func (f *finder) print(ctx context.Context, log store.WorkerStore, s explain.Sea
 		f.printf("%s.\n", found.Counts())
 	}
 
-	if err != nil {
+	switch {
+	case err != nil:
 		return fmt.Errorf("search is incomplete: %w", err)
+	case !found.Complete:
+		return errors.New("search ran out of time; add --csv or --json, which have no time limit")
 	}
 	return nil
 }

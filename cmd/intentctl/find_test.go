@@ -41,6 +41,8 @@ func newOffice(t *testing.T, log store.WorkerStore, address string) office {
 			return nil, receipt.ErrRejected
 		case "/lose":
 			return nil, io.ErrUnexpectedEOF
+		case "/echo":
+			return &receipt.Receipt{Reference: r.Name, Response: receipt.Response{StatusCode: 200, Body: r.Intent.Payload}}, nil
 		case "/accept":
 			return &receipt.Receipt{Reference: "po_1"}, receipt.ErrPending
 		}
@@ -88,22 +90,25 @@ func (o office) export(columns string, args ...string) (rows []string) {
 	return rows
 }
 
-func TestRequestsOnEveryStore(t *testing.T) {
-	t.Run("SQLite", func(t *testing.T) { testRequests(t, officeOnSQLite(t)) })
+func TestRequestsOnEveryStore(t *testing.T) { eachOffice(t, testRequests) }
+
+// eachOffice runs a test on each store.
+func eachOffice(t *testing.T, test func(*testing.T, office)) {
+	t.Run("SQLite", func(t *testing.T) { test(t, officeOnSQLite(t)) })
 	t.Run("PostgreSQL", func(t *testing.T) {
 		url := pgtest.Shared(t).Database(t, "UTF8")
 		require.NoError(t, pgstore.Migrate(t.Context(), url, nil))
 		log, err := pgstore.Open(t.Context(), url, nil)
 		require.NoError(t, err)
 		t.Cleanup(func() { log.Close() })
-		testRequests(t, newOffice(t, log, url))
+		test(t, newOffice(t, log, url))
 	})
 	t.Run("Fluss", func(t *testing.T) {
 		fake, address := newFakeFluss(t)
 		log, err := flussstore.Open(t.Context(), fake.Bootstrap(), &flussstore.Options{Create: true})
 		require.NoError(t, err)
 		t.Cleanup(func() { log.Close() })
-		testRequests(t, newOffice(t, log, address))
+		test(t, newOffice(t, log, address))
 	})
 }
 
@@ -129,7 +134,7 @@ func testRequests(t *testing.T, o office) {
 	require.Regexp(t, `^ +payroll +slips +In progress.*\n$`, o.run(exitOK, "list", "--state", "In Progress", "--target", "mail"))
 	rows, err := csv.NewReader(strings.NewReader(o.run(exitAttention, "list", "--csv"))).ReadAll()
 	require.NoError(t, err)
-	require.Equal(t, []string{"target", "action"}, []string{rows[0][0], rows[0][len(rows[0])-1]})
+	require.Equal(t, []string{"target", "match"}, []string{rows[0][0], rows[0][len(rows[0])-1]})
 
 	// Every kind of manual decision is listed.
 	o.do("late", "payout", "bank", "/accept", "Lin")
@@ -190,8 +195,8 @@ func TestFindAsPeopleType(t *testing.T) {
 		require.Equal(t, []string{want}, o.export("name", "find", text), text)
 	}
 	require.Len(t, o.export("job", "find", "#20817"), 2)
-	require.Regexp(t, `^ +note .*\n +invoice-20817 `, o.run(exitOK, "find", "invoice", "20817"), "the exact match comes first")
-	require.Regexp(t, `^ +invoice-20817 .*\n +note `, o.run(exitOK, "find", "invoice-20817"))
+	require.Regexp(t, `(?s)^ +invoice-20817 .*\n +note `, o.run(exitOK, "find", "invoice", "20817"), "the whole value comes first")
+	require.Regexp(t, `(?s)^ +invoice-20817 .*\n +note `, o.run(exitOK, "find", "invoice-20817"))
 	require.Contains(t, o.run(exitOK, "trace", "ada+shop@example.com"), intent.ID("ada+shop@example.com")+": Refused")
 
 	// What is shown without payloads can be found and exported, and nothing else.

@@ -273,6 +273,9 @@ func printRows(t *tool, timelines []*explain.Timeline) {
 		}
 		printf(w, "\n")
 
+		if len(row.Found) > 0 {
+			printf(w, "  \t%s\n", explain.JoinFields(row.Found))
+		}
 		if len(row.Schedule) > 0 {
 			printf(w, "  \t%s\n", explain.JoinFields(row.Schedule))
 		}

@@ -18,23 +18,7 @@ func TestFields(t *testing.T) {
 		got = append(got, f.Name+"="+f.Value)
 	}
 	require.Equal(t, []string{`to=A "}" & B\`, "lines.1.price=NaN", "lines.4=-1.50e2", "lines.5=true", "}=null", "total=7.10"}, got)
-	require.Equal(t, "7.10", amountOf(fields).text)
-}
-
-func TestAmount(t *testing.T) {
-	for body, want := range map[string]string{
-		`{"items":[{"amount":1}],"total":90}`:                "90",
-		`{"application_fee_amount":1,"amount":90}`:           "90",
-		`{"price":1,"total_cents":90}`:                       "90 cents",
-		`{"amount":{"currency":"EUR","value":"90.00"}}`:      "90.00 EUR",
-		`{"cents":1799,"currency":"EUR"}`:                    "1799 EUR cents",
-		`{"feeCents":1,"amountMinor":1799,"currency":"JPY"}`: "1799 JPY minor units",
-		`{"count":1,"currency":"EUR"}`:                       "",
-		`{"percents":1,"version":{"minor":2}}`:               "",
-	} {
-		got := amountOf(Fields(intent.Intent{Payload: []byte(body)})).String()
-		require.Equal(t, want, got, body)
-	}
+	require.Equal(t, "7.10", amountOf(fields).Value)
 }
 
 func FuzzFields(f *testing.F) {

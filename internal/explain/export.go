@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"unicode"
 	"unicode/utf16"
 
 	"github.com/intentlog/intentlog/internal/engine"
@@ -20,7 +21,7 @@ import (
 // columns lists the columns of an export, which has one row for each action.
 var columns = []string{
 	"target", "state", "reason", "failure", "requested", "amount", "currency", "name", "request", "job", "id_at_service", "method", "path",
-	"reference", "message", "decision", "decided_by", "decided_at", "why", "expires", "pending_since", "next_check", "overdue", "action",
+	"reference", "message", "decision", "decided_by", "decided_at", "why", "expires", "pending_since", "next_check", "overdue", "action", "match",
 }
 
 // exportRow returns a row's values by column. If hide is true, it omits everything that comes from
@@ -61,13 +62,19 @@ func exportRow(t *Timeline, hide bool) map[string]string {
 		if !hide {
 			fields = rawFields(req.Intent)
 			sum := amountOf(fields)
-			row["amount"] = sum.text
+			row["amount"] = sum.Value
 			row["currency"] = strings.TrimSpace(sum.currency + " " + sum.unit)
-			row["request"] = cmp.Or(JoinFields(fields), string(req.Payload))
+			row["request"] = cmp.Or(JoinFields(firstFields(fields)), string(req.Payload))
 			row["message"] = outcome.Message
 		}
-		row["name"] = partyOf(fields, req.Header)
-		row["reference"] = cmp.Or(a.OperatorReference, a.Reference, a.Hold.Reference)
+		if a.Erased {
+			row["request"] = history.ErasedReason
+		}
+		row["name"] = partyOf(fields, req.Header).Value
+		row["reference"] = referenceOf(a)
+	}
+	if t.finding != nil && len(t.finding.values) > 0 {
+		row["match"] = matchNames[t.finding.match]
 	}
 
 	if d := t.Decision(); d != nil {
@@ -98,7 +105,7 @@ const (
 	JSON               // an array of objects, with the exact values
 
 	// Spreadsheet is CSV for opening with a double click. It has a byte order mark, without which
-	// Excel garbles accents, and IDs that consist of digits stay text.
+	// Excel garbles accents, and IDs that look like numbers or dates stay text.
 	Spreadsheet
 )
 
@@ -177,8 +184,32 @@ func exportCSV(w io.Writer, format Format, hide bool, each func(func(*Timeline) 
 // numeric matches what a spreadsheet reads as a number.
 var numeric = regexp.MustCompile(`^[+-]?(\d+\.?\d*|\.\d+)([eE][+-]?\d+)?$`)
 
+// valueWords matches the words that a spreadsheet accepts in a number, a time or a date. It has the
+// months in the languages that share our alphabet most widely.
+var valueWords = regexp.MustCompile(`(?i)^(e|t|z|[ap]m?|st|nd|rd|th|(mon|tues?|wed(nes)?|thu(rs)?|fri|sat(ur)?|sun)(day)?|` +
+	`jan(uary?|v(ier)?)?|feb(ruary?)?|mar(ch|s|zo)?|apr(il)?|may|june?|july?|aug(ust)?|sep(t(ember)?)?|o[ck]t(ober)?|nov(ember)?|de[cz](ember)?|` +
+	`ene|gen|f[eé]vr?|m[aä]rz?|mrz|mrt|a[bv]r|ma[gi]|mei|giu|lug|jun[in]|jui[ln]|juli|ago|ao[uû]t|set|ott|out|d[ié]c)$`)
+
+// looksLikeValue reports whether a spreadsheet may read a text as a number, a date, a time or a
+// Boolean, as it does 007, 1e5, 12-3 and MAR-01.
+func looksLikeValue(text string) bool {
+	const maxLength = 300 // Excel reads no longer text as a number.
+	if strings.EqualFold(text, "true") || strings.EqualFold(text, "false") {
+		return true
+	}
+	if len(text) > maxLength || !strings.ContainsFunc(text, unicode.IsDigit) || strings.ContainsAny(text, `_#"{[\`) {
+		return false
+	}
+
+	words := strings.FieldsFunc(text, func(c rune) bool { return !unicode.IsLetter(c) })
+	return len(words) <= 4 && !slices.ContainsFunc(words, func(word string) bool { return !valueWords.MatchString(word) })
+}
+
+// typedColumns are those that a spreadsheet should read as numbers or times.
+var typedColumns = []string{"amount", "failure", "requested", "decided_at", "expires", "pending_since", "next_check", "overdue"}
+
 // cellOf returns a value as a cell of a CSV file. An apostrophe keeps a spreadsheet from taking a
-// text for a formula, or from dropping the digits of a phone number.
+// text for a formula, or from changing an ID.
 func cellOf(column, value string, format Format) string {
 	const maxCell = 30_000                      // characters; Excel's limit is a little higher
 	if column == "why" || column == "message" { // The message of a rejection is the operator's reason.
@@ -187,17 +218,12 @@ func cellOf(column, value string, format Format) string {
 		value = Line(value, maxCell)
 	}
 
-	start := strings.TrimLeft(value, " \n\t")
-	isFormula := start != "" && strings.ContainsRune("=+-@", rune(start[0]))
-	if !isFormula && (format != Spreadsheet || column == "failure") {
-		return value
+	start := strings.TrimSpace(value)
+	isFormula := start != "" && strings.ContainsRune("=+-@", rune(start[0])) && (column != "amount" || !numeric.MatchString(start))
+	if isFormula || (format == Spreadsheet && !slices.Contains(typedColumns, column) && looksLikeValue(start)) {
+		return "'" + value
 	}
-
-	isNumber := start != "" && start[0] <= '9' && numeric.MatchString(start)
-	if (isNumber && column == "amount") || (!isNumber && !isFormula) {
-		return value
-	}
-	return "'" + value
+	return value
 }
 
 // invisible matches characters that encoding/json doesn't escape, but that can move a terminal's

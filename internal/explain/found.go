@@ -15,7 +15,7 @@ import (
 
 // Found is the result of a search.
 type Found struct {
-	Rows     []*Timeline // exact matches first, then holds, then the latest
+	Rows     []*Timeline // holds first, then the best matches, then the latest
 	Bulk     []*Bulk     // bulk decisions, of which Rows lists only a few requests each
 	Matches  int         // including those beyond the limit
 	Searched int         // number of jobs
@@ -24,7 +24,7 @@ type Found struct {
 	search Search
 	limit  int
 	hits   []hit
-	loose  int            // how many of the matches are
+	words  int            // how many of the matches have only scattered words
 	counts map[string]int // by state or, for decisions, by what they did
 	bulk   map[Ruling]*Bulk
 }
@@ -54,10 +54,10 @@ func (s Search) Run(ctx context.Context, log store.WorkerStore, limit int, progr
 	}
 
 	var err error
-	if index := storeadmin.Of(log).ScanResolved; index != nil && !s.Decided.IsZero() && s == (Search{Hide: s.Hide, Decided: s.Decided}) {
+	if index := storeadmin.Of(log).ScanResolved; index != nil && !s.Decided.IsZero() && s == (Search{Hide: s.Hide, Decided: s.Decided, Until: s.Until}) {
 		err = index(ctx, s.Decided, func(r store.Record) error { // The index alone has the answer.
-			if d := decisionOf(&r); d != nil {
-				f.add(hit{job: r.JobID, action: d.Action, decision: d.ID, match: exactMatch, ms: r.CommitMS}, d)
+			if d := decisionOf(&r); d != nil && s.isInPeriod(r.CommitMS) {
+				f.add(hit{job: r.JobID, action: d.Action, decision: d.ID, finding: finding{match: exactMatch}, ms: r.CommitMS}, d)
 			}
 			return next()
 		})
@@ -84,8 +84,8 @@ func (s Search) Run(ctx context.Context, log store.WorkerStore, limit int, progr
 // add records a hit. d is its decision, or nil.
 func (f *Found) add(h hit, d *Decision) {
 	f.Matches++
-	if h.match == looseMatch {
-		f.loose++
+	if h.match == wordsMatch {
+		f.words++
 	}
 	if d != nil {
 		f.counts[verbs[d.Verdict]]++
@@ -134,7 +134,7 @@ func (f *Found) trim() {
 		return 0
 	}
 	slices.SortStableFunc(f.hits, func(a, b hit) int {
-		return cmp.Or(cmp.Compare(b.match, a.match), cmp.Compare(urgency(b), urgency(a)), cmp.Compare(b.ms, a.ms), cmp.Compare(a.job, b.job))
+		return cmp.Or(cmp.Compare(urgency(b), urgency(a)), cmp.Compare(b.match, a.match), cmp.Compare(b.ms, a.ms), cmp.Compare(a.job, b.job))
 	})
 	f.hits = f.hits[:min(len(f.hits), f.limit)]
 }
@@ -174,11 +174,15 @@ func (f *Found) Summary() string {
 		text = Count(f.Matches, "decision", "decisions")
 	}
 	text += " found"
-	if f.loose > 0 {
-		text += ", " + Number(f.loose) + " of them spelled differently"
+	if f.words > 0 {
+		text += ", " + Number(f.words) + " of them only by separate words"
 	}
 	if len(f.Rows) < f.Matches {
 		text += ", " + Number(len(f.Rows)) + " shown"
+	}
+
+	if !s.Decided.IsZero() {
+		text = s.describePeriod() + ": " + text
 	}
 
 	switch {
@@ -189,7 +193,16 @@ func (f *Found) Summary() string {
 	case s.Hide && s.Text != "":
 		return text + ". The search covered all jobs, but no bodies."
 	case !s.Decided.IsZero():
-		return "Since " + Clock(s.Decided, time.Now()) + ": " + text + "."
+		return text + "."
 	}
 	return text + ". The search covered the whole log."
+}
+
+// describePeriod names the period of a search for decisions.
+func (s Search) describePeriod() string {
+	text := "Since " + Clock(s.Decided, time.Now())
+	if !s.Until.IsZero() {
+		text += ", and before " + Clock(s.Until, time.Now())
+	}
+	return text
 }

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -201,5 +200,5 @@ func (t *Timeline) absoluteAmount() float64 {
 	if a == nil {
 		return 0
 	}
-	return math.Abs(amountOf(rawFields(RequestOf(a).Intent)).value)
+	return largestAmount(rawFields(RequestOf(a).Intent))
 }

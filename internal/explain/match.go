@@ -1,147 +1,202 @@
 package explain
 
 import (
-	"bytes"
-	"encoding/json"
-	"html"
-	"net/url"
+	"iter"
 	"regexp"
 	"slices"
 	"strings"
-	"unicode"
-	"unicode/utf8"
 
-	"golang.org/x/text/cases"
-	"golang.org/x/text/unicode/norm"
-
-	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/headers"
+	"github.com/intentlog/intentlog/store"
 )
 
-// match is how well a text matches what an operator has typed.
+// match is how well a request matches what an operator has typed.
 type match uint8
 
 const (
-	noMatch match = iota
-	// looseMatch ignores spaces, punctuation and accents, because people don't type an ID as the
-	// program has: "invoice 20817" means invoice-20817.
-	looseMatch
-	exactMatch // apart from case
+	noMatch    match = iota
+	wordsMatch       // each word is in some value
+	partMatch        // the text is in one value
+	wholeMatch       // it is all of a value, apart from its spelling
+	exactMatch       // it is all of a value, apart from case
 )
 
-// matcher looks for one text in many others. It is not safe for concurrent use.
-type matcher struct {
-	exact  string
-	loose  []byte   // empty if the text has only punctuation
-	hashed []string // what [intent.ID] makes of the text, unless it is an ID already
-	buffer []byte
+// matchNames has the values of an export's column match.
+var matchNames = [...]string{wordsMatch: "words", partMatch: "part", wholeMatch: "similar", exactMatch: "exact"}
+
+// A finding says how well a request matches, and in which of its values.
+type finding struct {
+	match
+	values []Field // shortened for display
 }
 
+// matcher looks for one text in many requests. It is not safe for concurrent use.
+type matcher struct {
+	phrase *term
+	words  []*term // empty unless there are several
+
+	buffer folded
+	seen   []bool // for each of the words
+}
+
+// newMatcher returns nil for an empty text, which matches everything.
 func newMatcher(text string) *matcher {
 	text = Trim(text)
-	m := &matcher{exact: foldCase(text), loose: bytes.Trim(appendFolded(nil, text), "\n")}
-	for _, form := range []string{text, norm.NFC.String(text), norm.NFD.String(text)} {
-		if id := intent.ID(form); id != form && !slices.Contains(m.hashed, id) {
-			m.hashed = append(m.hashed, id)
+	if text == "" {
+		return nil
+	}
+
+	m := &matcher{phrase: newTerm(text)}
+	if words := strings.Fields(text); len(words) > 1 {
+		for _, word := range words {
+			if t := newTerm(word); len(t.pieces) > 0 { // "Okafor & Sons" needs no &.
+				m.words = append(m.words, t)
+			}
 		}
 	}
+	m.seen = make([]bool, len(m.words))
 	return m
 }
 
-// inID is like in, for the ID of a job or an action. An ID from [intent.ID] keeps only the start of
-// its text, and only the ASCII in that.
-func (m *matcher) inID(id string) match {
-	if slices.ContainsFunc(m.hashed, func(hashed string) bool { return strings.Contains(id, hashed) }) {
-		return exactMatch
+// maxEscapes is how often a value can be escaped, as in a form within JSON within an event.
+const maxEscapes = 3
+
+// mayMatch reports whether a job is worth decoding, which is comparatively slow. It looks for the
+// text in the raw events, where it is found wherever it is in a value, and in the log's own keys and
+// numbers too.
+func (m *matcher) mayMatch(h *store.History) bool {
+	clear(m.seen)
+	if m.isInID(h.Job) {
+		return true
 	}
-	return m.in(id)
+
+	for i := range h.Records {
+		e := &h.Records[i].Event
+		switch {
+		case e.Type == store.Started:
+		case isEncoded(e.Detail), e.Type == store.ActionRequested && m.isInID(e.ActionID), m.isInRaw(e.Detail):
+			return true
+		}
+	}
+	return false
 }
 
-// in reports whether text contains the matcher's text, either literally or after unescaping.
-// Credentials are never found, since they are never shown.
-func (m *matcher) in(text string) match {
-	if m.exact == "" {
-		return exactMatch
-	}
-	if m.compare(text, false) == noMatch {
-		return noMatch
-	}
-	return m.compare(headers.Redact(text), true)
+// isEncoded reports whether an event may have a value that no search of its text would find.
+func isEncoded(detail string) bool {
+	return strings.Contains(detail, "base64\n") || strings.Contains(detail, `base64":`) || strings.Contains(detail, "Transfer-Encoding: ")
 }
 
-// compare is like in. Unless rate is set, it stops at a loose match, which is faster.
-func (m *matcher) compare(text string, rate bool) (best match) {
-	for range 3 { // A response's body is escaped once more in its event.
-		m.buffer = appendFolded(m.buffer[:0], text)
-		if len(m.loose) > 0 && bytes.Contains(m.buffer, m.loose) {
-			best = looseMatch
-			if !rate {
-				return best
-			}
+func (m *matcher) isInID(id string) bool {
+	for i, word := range m.words {
+		m.seen[i] = m.seen[i] || word.isHashedIn(id)
+	}
+	return m.phrase.isHashedIn(id) || m.isInRaw(id)
+}
+
+// isInRaw reports whether a text has the phrase, or the last of the words that weren't seen yet.
+func (m *matcher) isInRaw(text string) bool {
+	for range maxEscapes + 1 {
+		m.buffer.set(text)
+		for i, word := range m.words {
+			m.seen[i] = m.seen[i] || word.in(text, &m.buffer) != noMatch
 		}
-		if (best != noMatch || len(m.loose) == 0) && strings.Contains(foldCase(text), m.exact) {
-			return exactMatch
+		if m.phrase.in(text, &m.buffer) != noMatch || (len(m.words) > 0 && !slices.Contains(m.seen, false)) {
+			return true
 		}
 
-		// Folding drops the backslash of any other escape, so only these can hide a loose match.
-		if best == noMatch && len(m.loose) > 0 && !strings.Contains(text, `\u`) && !strings.ContainsAny(text, "%&") {
-			break
-		}
 		plain := unescape(text)
 		if plain == text {
 			break
 		}
 		text = plain
 	}
+	return false
+}
+
+// find returns the best match in a request's IDs and values.
+func (m *matcher) find(ids []Field, values iter.Seq[Field]) (best finding) {
+	inWords := make([]*Field, len(m.words))
+	visit := func(f Field, isID bool) {
+		if found, value := m.rate(m.phrase, f.Value, isID); found > best.match {
+			best = finding{found, []Field{m.excerpt(m.phrase, Field{f.Name, value})}}
+		}
+		for i, word := range m.words {
+			if inWords[i] == nil && best.match == noMatch {
+				if found, value := m.rate(word, f.Value, isID); found != noMatch {
+					inWords[i] = new(m.excerpt(word, Field{f.Name, value}))
+				}
+			}
+		}
+	}
+
+	for _, id := range ids {
+		visit(id, true)
+	}
+	for f := range values {
+		if best.match == exactMatch {
+			break
+		}
+		visit(f, false)
+	}
+
+	if best.match != noMatch || len(m.words) == 0 || slices.Contains(inWords, nil) {
+		return best
+	}
+	for _, f := range inWords {
+		if !slices.Contains(best.values, *f) {
+			best.values = append(best.values, *f)
+		}
+	}
+	best.match = wordsMatch
 	return best
 }
 
-// foldCase returns text in a form in which neither case nor the encoding of accents matters. A plus
-// sign counts as a space, as it does in a form.
-func foldCase(text string) string {
-	return strings.ReplaceAll(norm.NFKD.String(cases.Fold().String(text)), "+", " ")
+// idHash matches the hash in the result of intent.ID, in which a short text can occur by chance.
+var idHash = regexp.MustCompile(`:h:[0-9a-f]{32}`)
+
+// rate returns how well a value matches a term, and the form of the value that does. Credentials are
+// never found, since they are never shown.
+func (m *matcher) rate(t *term, value string, isID bool) (best match, form string) {
+	if isID && t.isHashedIn(value) {
+		return exactMatch, value
+	}
+	if isID && len(t.text) < minUnbroken {
+		value = idHash.ReplaceAllString(value, "")
+	}
+
+	for range maxEscapes {
+		value = headers.Redact(value)
+		m.buffer.set(value)
+		found := t.in(value, &m.buffer)
+		if isWhole := found == wholeMatch || (found != noMatch && len(t.pieces) == 0); isWhole && foldCase(strings.TrimSpace(value)) == t.text {
+			return exactMatch, value
+		}
+		if found > best {
+			best = found
+			form = value
+		}
+
+		plain := unescape(value)
+		if plain == value {
+			break
+		}
+		value = plain
+	}
+	return best, form
 }
 
-// appendFolded appends the letters and digits of text, without case and accents. Quotes and line
-// breaks become line breaks, so that a match doesn't run from one value into the next.
-func appendFolded(out []byte, text string) []byte {
-	for i := 0; i < len(text); i++ {
-		switch c := text[i]; {
-		case 'a' <= c && c <= 'z', '0' <= c && c <= '9':
-			out = append(out, c)
-		case 'A' <= c && c <= 'Z':
-			out = append(out, c-'A'+'a')
-		case c == '"', c == '\n':
-			out = append(out, '\n')
-		case c >= utf8.RuneSelf:
-			end := i
-			for end < len(text) && text[end] >= utf8.RuneSelf {
-				end++
-			}
-			for _, r := range foldCase(norm.NFKD.String(text[i:end])) {
-				if unicode.In(r, unicode.Letter, unicode.Number, unicode.Mc) {
-					out = utf8.AppendRune(out, r)
-				}
-			}
-			i = end - 1
+// excerpt shortens a field to the part of its value that has the term. The result shares no memory
+// with the job.
+func (m *matcher) excerpt(t *term, f Field) Field {
+	const length = 100 // bytes
+	shown := f.Value
+	for start := 0; len(f.Value) > length && start < len(f.Value); start += length / 3 {
+		part := strings.ToValidUTF8(f.Value[start:min(start+length, len(f.Value))], "")
+		m.buffer.set(part)
+		if t.in(part, &m.buffer) != noMatch {
+			shown = "…" + part + "…"
+			break
 		}
 	}
-	return out
-}
-
-// escapes matches the escape sequences of JSON, URL-encoded forms and XML.
-var escapes = regexp.MustCompile(`(\\u[[:xdigit:]]{4}|\\["/\\])+|%[[:xdigit:]]{2}|&#?\w+;`)
-
-func unescape(text string) string {
-	return escapes.ReplaceAllStringFunc(text, func(escape string) (plain string) {
-		switch escape[0] { // the pattern matches only valid escapes
-		case '%':
-			plain, _ = url.PathUnescape(escape)
-		case '&':
-			plain = html.UnescapeString(escape)
-		default:
-			_ = json.Unmarshal([]byte(`"`+escape+`"`), &plain)
-		}
-		return plain
-	})
+	return Field{strings.Clone(Line(f.Name, 80)), strings.Clone(Line(shown, length+2))}
 }

@@ -61,7 +61,7 @@ func TestQuery(t *testing.T) {
 		require.NoError(t, err)
 		var amounts []string
 		for _, timeline := range top.Rows {
-			amounts = append(amounts, explain.RowOf(timeline, false).Amount)
+			amounts = append(amounts, explain.RowOf(timeline, false).Amount.Value)
 		}
 		require.Equal(t, []string{"4030.10", "4025.65", "4020.20"}, amounts)
 	})

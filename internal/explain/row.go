@@ -1,10 +1,13 @@
 package explain
 
 import (
+	"cmp"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/intentlog/intentlog/internal/decide"
+	"github.com/intentlog/intentlog/internal/headers"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/ready"
 	"github.com/intentlog/intentlog/receipt"
@@ -14,12 +17,13 @@ import (
 type Row struct {
 	Job, Name     string // Name is empty for a job
 	State         State
-	Age           string // since the request; empty if it is not known
-	Title         string // what distinguishes the request from similar ones
-	Party, Amount string // guessed from the body; empty if not found
-	Route, Target string // of the request; Route is the error if the job can't be read
-	Failure       string // see [Timeline.Failure]; empty unless a request has failed
-	Message       string // of the hold
+	Age           string  // since the request; empty if it is not known
+	Title         string  // what distinguishes the request from similar ones
+	Party, Amount Field   // guessed from the body, so they are shown with their names; zero if not found
+	Found         []Field // for a result of a search: its reference, and the values that matched
+	Route, Target string  // of the request; Route is the error if the job can't be read
+	Failure       string  // see [Timeline.Failure]; empty unless a request has failed
+	Message       string  // of the hold
 	Schedule      []Field
 	Decision      *Decision
 	Decided       string // describes Decision
@@ -33,20 +37,23 @@ func RowOf(t *Timeline, hide bool) Row {
 	if a := t.Subject(); a != nil {
 		in := RequestOf(a).Intent
 		sinceMS = a.EmittedMS
-		row.Title = titleOf(in, hide)
+		var fields []Field
+		if !hide {
+			fields = rawFields(in)
+		}
+		row.Title = titleOf(in, fields, hide)
 		if a.Erased {
 			row.Title = Plain(t.Name()) + " · erased"
 		}
 		row.Route = Route(in)
 		row.Target = targetName(in.Target)
 
-		var fields []Field
-		if !hide {
-			fields = rawFields(in)
-		}
-		row.Party = Line(partyOf(fields, in.Header), 80)
-		row.Amount = Line(amountOf(fields).String(), 30)
+		party := partyOf(fields, in.Header)
+		row.Party = Field{Line(party.Name, 40), Line(party.Value, 80)}
+		sum := amountOf(fields)
+		row.Amount = Field{Line(sum.Name, 40), Line(sum.String(), 30)}
 	}
+	row.Found = t.foundFields()
 	if t.subject != nil {
 		row.Name = Plain(t.Name())
 	}
@@ -75,6 +82,31 @@ func RowOf(t *Timeline, hide bool) Row {
 		row.Target = ""
 	}
 	return row
+}
+
+// referenceOf returns the service's ID for an action's effect or object, or "". a may be nil.
+func referenceOf(a *history.Action) string {
+	if a == nil {
+		return ""
+	}
+	return cmp.Or(a.OperatorReference, a.Reference, a.Hold.Reference)
+}
+
+// foundFields returns what tells a search's result from the others: its reference, and the values
+// that matched. It returns nil for any other row.
+func (t *Timeline) foundFields() (fields []Field) {
+	if t.finding == nil {
+		return nil
+	}
+
+	reference := Field{"reference", Line(headers.Redact(referenceOf(t.subject)), 100)}
+	if reference.Value != "" && !slices.Contains(t.finding.values, reference) {
+		fields = append(fields, reference)
+	}
+	for _, f := range t.finding.values {
+		fields = append(fields, Field{"found in " + f.Name, f.Value})
+	}
+	return fields
 }
 
 // ownWords returns the part of a hold's message that may be shown where payloads are hidden. It is

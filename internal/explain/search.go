@@ -1,13 +1,14 @@
 package explain
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/ids"
 	"github.com/intentlog/intentlog/internal/storeadmin"
 	"github.com/intentlog/intentlog/store"
@@ -16,15 +17,17 @@ import (
 // Search finds actions in the whole log, including those of jobs that have ended. The zero Search
 // matches all of them.
 type Search struct {
-	Text     string // matched against IDs, requests, responses and decisions; see [match]
+	Text     string // matched against IDs, requests, responses and decisions; see [term] and [valuesOf]
 	Hide     bool   // search only what is shown where payloads are hidden
 	OpenOnly bool   // skip jobs that have ended
 
 	Target, Job, Action string    // as in a [Query]
 	State               State     // of the action or, if only jobs can have that state, of its job
-	Since, Until        time.Time // of the request; Until is excluded
+	Since, Until        time.Time // of the request, or of the decision; Until is excluded
 
-	Decided time.Time // if set, find the operators' decisions since this time, instead of actions
+	// Decided, if set, finds the operators' decisions since this time, instead of actions. Since
+	// must be zero then.
+	Decided time.Time
 }
 
 // Filters holds the texts that an operator can type to narrow a [Search].
@@ -41,6 +44,14 @@ func (f Filters) Search(now time.Time) (s Search, err error) {
 	if !s.Until.IsZero() && !s.Since.Before(s.Until) {
 		return s, errors.New("since is later than until, so nothing would match: swap them")
 	}
+
+	if !s.Decided.IsZero() {
+		s.Decided = cmp.Or(s.Since, s.Decided)
+		s.Since = time.Time{}
+		if !s.Until.IsZero() && !s.Decided.Before(s.Until) {
+			return s, errors.New("until is before the period of the decisions, so nothing would match: give a since too")
+		}
+	}
 	return s, errors.Join(errs[:]...)
 }
 
@@ -49,15 +60,16 @@ type hit struct {
 	job      string
 	action   string // empty if the result is the job itself
 	decision string // the ID of its event
-	match    match
-	state    State
-	ms       int64 // time of the decision, or else of the request
+	finding
+	state State
+	ms    int64 // time of the decision, or else of the request
 }
 
 // row returns the hit as a row of its job.
 func (h *hit) row(t *Timeline) *Timeline {
 	row := t.For(t.Job.Action(h.action))
 	row.decision = t.DecisionByID(h.decision)
+	row.finding = &h.finding
 	return row
 }
 
@@ -78,13 +90,17 @@ func (s Search) scan(ctx context.Context, log store.WorkerStore, fn func(*Timeli
 	beats := ReadHeartbeats(ctx, log)
 	m := newMatcher(s.Text)
 	visit := func(h store.History) error {
-		// Building a timeline is comparatively slow, so the text is looked for in the raw events.
-		matches := s.matchesIn(m, &h)
-		if len(matches) == 0 {
+		isSelected := len(h.Records) > 0 && strings.Contains(h.Job, s.Job) && actionFilter{s.Action, s.Since}.mayMatch(h.Records)
+		if !isSelected || (m != nil && !m.mayMatch(&h)) {
+			return fn(nil, nil)
+		}
+
+		findings := s.findingsIn(m, &h)
+		if len(findings) == 0 {
 			return fn(nil, nil)
 		}
 		t := beats.Timeline(h)
-		return fn(t, s.hits(t, matches))
+		return fn(t, s.hits(t, findings))
 	}
 
 	if s.Decided.IsZero() || s.OpenOnly {
@@ -126,86 +142,44 @@ func eachDecided(ctx context.Context, log store.WorkerStore, since time.Time, fn
 	return readErr
 }
 
-// matchesIn returns how well the text matches each action of a job, by its ID. The entry for "" is
-// for the job itself, and applies to all of its actions.
-func (s Search) matchesIn(m *matcher, h *store.History) map[string]match {
-	if len(h.Records) == 0 || !strings.Contains(h.Job, s.Job) || !(actionFilter{s.Action, s.Since}).mayMatch(h.Records) {
-		return nil
+// findingsIn returns how each action of a job matches, by its ID. The entry for "" applies to the
+// job itself, and to all actions without one of their own. m may be nil.
+func (s Search) findingsIn(m *matcher, h *store.History) map[string]finding {
+	if m == nil {
+		return map[string]finding{"": {match: exactMatch}}
 	}
 
-	var matches map[string]match
-	note := func(action string, found match) {
-		if found > matches[action] {
-			if matches == nil {
-				matches = map[string]match{}
-			}
-			matches[action] = found
+	byAction := map[string][]*store.Record{}
+	for i, r := range h.Records {
+		byAction[r.ActionID] = append(byAction[r.ActionID], &h.Records[i])
+	}
+
+	job := Field{"job", h.Job}
+	findings := map[string]finding{}
+	for action, records := range byAction {
+		if action == "" {
+			continue
 		}
-	}
-
-	inID := m.inID(h.Job)
-	note("", inID)
-	inResults := noMatch
-	for i := 0; i < len(h.Records) && inID != exactMatch; i++ {
-		if e := &h.Records[i].Event; e.ActionID == "" {
-			inResults = max(inResults, s.matchEvent(m, e))
-		} else if matches[e.ActionID] != exactMatch {
-			note(e.ActionID, s.matchEvent(m, e))
+		_, name := ids.Split(action)
+		if f := m.find([]Field{job, {"action", name}, {"action", action}}, valuesOf(records, s.Hide)); f.match != noMatch {
+			findings[action] = f
 		}
 	}
 
 	// A job's results often quote one of its requests, which doesn't make the others match.
-	if len(matches) == 0 {
-		note("", inResults)
-	}
-	return matches
-}
-
-// matchEvent looks for the text in an event. It skips the log's own IDs and digests, in which a text
-// such as "ada" or "1799" can occur by chance.
-func (s Search) matchEvent(m *matcher, e *store.Event) match {
-	switch {
-	case e.Type == store.Started:
-		return noMatch
-	case e.Type == store.ActionRequested:
-		inID := m.inID(e.ActionID)
-		if m.compare(e.Detail, false) == noMatch && !strings.Contains(e.Detail, "body: base64\n") {
-			return inID
+	if len(findings) == 0 {
+		if f := m.find([]Field{job}, valuesOf(byAction[""], s.Hide)); f.match != noMatch {
+			findings[""] = f
 		}
-		return max(inID, m.in(s.shownOfRequest(e)))
-	case m.compare(e.Detail, false) == noMatch:
-		return noMatch
-	case e.Type != store.HoldResolved && !s.Hide:
-		return m.in(strings.Replace(e.Detail, e.PayloadDigest, "", 1))
 	}
-
-	var shown struct{ Reference string }
-	_ = history.Decode(e.Detail, &shown) // A damaged event has none.
-	text := shown.Reference
-	if d := decisionOf(&store.Record{Event: *e}); d != nil {
-		text += "\n" + d.By + "\n" + oneLine(d.Why)
-	}
-	return m.in(text)
-}
-
-// shownOfRequest returns the parts of a recorded request that operators see.
-func (s Search) shownOfRequest(e *store.Event) string {
-	req, _ := history.ParseRequest(e.ActionID, e.Detail) // A damaged request is empty.
-	lines := []string{req.Target, req.Method + " " + req.Path}
-	for name, values := range req.Header {
-		lines = append(lines, name+": "+strings.Join(values, ", "))
-	}
-	if !s.Hide {
-		lines = append(lines, string(req.Payload))
-	}
-	return strings.Join(lines, "\n")
+	return findings
 }
 
 // hits returns the results in a job whose text matches.
-func (s Search) hits(t *Timeline, matches map[string]match) (hits []hit) {
+func (s Search) hits(t *Timeline, findings map[string]finding) (hits []hit) {
 	if s.Decided.IsZero() {
 		for _, row := range t.Actions() {
-			if h := s.hitOf(row, matches); h.match != noMatch {
+			if h := s.hitOf(row, findings); h.match != noMatch && s.isInPeriod(h.ms) {
 				hits = append(hits, h)
 			}
 		}
@@ -213,26 +187,38 @@ func (s Search) hits(t *Timeline, matches map[string]match) (hits []hit) {
 	}
 
 	for _, d := range t.decided {
-		h := s.hitOf(t.For(t.Job.Action(d.Action)), matches)
-		if h.match != noMatch && !d.At.Before(s.Decided.Truncate(time.Millisecond)) {
-			h.decision = d.ID
-			h.ms = d.At.UnixMilli()
+		h := s.hitOf(t.For(t.Job.Action(d.Action)), findings)
+		h.decision = d.ID
+		h.ms = d.At.UnixMilli()
+		if h.match != noMatch && s.isInPeriod(h.ms) {
 			hits = append(hits, h)
 		}
 	}
 	return hits
 }
 
-// hitOf returns the hit for a row. Its match is noMatch if the search doesn't select the row.
-func (s Search) hitOf(row *Timeline, matches map[string]match) hit {
-	h := hit{job: row.ID, state: row.State(), ms: row.Job.FirstMS, match: matches[""]}
+// isInPeriod reports whether the search covers the time of a request or, if it is for decisions, of
+// a decision.
+func (s Search) isInPeriod(ms int64) bool {
+	at := time.UnixMilli(ms)
+	return !at.Before(s.Since) && !at.Before(s.Decided.Truncate(time.Millisecond)) && (s.Until.IsZero() || at.Before(s.Until))
+}
+
+// hitOf returns the hit for a row. Its match is noMatch if the search doesn't select the row,
+// whatever its time.
+func (s Search) hitOf(row *Timeline, findings map[string]finding) hit {
+	h := hit{job: row.ID, state: row.State(), ms: row.Job.FirstMS, finding: findings[""]}
 	if a := row.subject; a != nil {
 		h.action = a.ID
 		h.ms = a.Recorded().UnixMilli()
-		h.match = max(h.match, matches[a.ID])
-	} else {
-		for _, found := range matches {
-			h.match = max(h.match, found)
+	}
+	if f, isFound := findings[h.action]; isFound {
+		h.finding = f
+	} else if row.subject == nil {
+		for _, action := range slices.Sorted(maps.Keys(findings)) {
+			if findings[action].match > h.match {
+				h.finding = findings[action]
+			}
 		}
 	}
 
@@ -240,10 +226,8 @@ func (s Search) hitOf(row *Timeline, matches map[string]match) hit {
 	if a := row.Subject(); a != nil {
 		target = a.Target()
 	}
-	at := time.UnixMilli(h.ms)
 	hasState := s.State == "" || s.State == h.state || (isStateOfJobs(s.State) && s.State == row.JobState())
-	isInPeriod := !at.Before(s.Since) && (s.Until.IsZero() || at.Before(s.Until))
-	if !hasState || !isInPeriod || !ids.MatchesTarget(s.Target, target) || !matchesName(s.Action, h.action) {
+	if !hasState || !ids.MatchesTarget(s.Target, target) || !matchesName(s.Action, h.action) {
 		h.match = noMatch
 	}
 	return h

@@ -31,7 +31,7 @@ func TestSearch(t *testing.T) {
 	require.NoError(t, holds.Fill(t.Context(), log, 600))
 	require.Equal(t, 40, search(t, log, explain.Search{Text: "SØNDERGAARD"}).Matches)
 	require.Equal(t, 1, search(t, log, explain.Search{Text: "INV-595"}).Matches)
-	require.Equal(t, 0, search(t, log, explain.Search{Text: "INV-595", Hide: true}).Matches)
+	require.Equal(t, 0, search(t, log, explain.Search{Text: "SØNDERGAARD", Hide: true}).Matches)
 	require.Equal(t, 1, search(t, log, explain.Search{Text: "voice-595", Hide: true}).Matches)
 }
 
@@ -55,6 +55,17 @@ func TestSearchSpellings(t *testing.T) {
 		"form":           {`to=%C3%98rsted%20Wind+Power`, "Ørsted Wind Power", 1},
 		"xml":            {`<to>Okafor &amp; Sons</to>`, "Okafor & Sons", 1},
 		"binary":         {"\x00\xffNordwind", "nordwind", 1},
+		"form_in_json":   {`{"body":"{\"to\":\"%C3%98rsted\"}"}`, "Ørsted", 1},
+		"array":          {`[` + strings.Repeat("1,", 50) + `{"to":"Nordwind"}]`, "nordwind", 1},
+		"xml_attribute":  {`<pay to="Nordwind"/>`, "nordwind", 1},
+		"xml_element":    {`<pay>5</pay>`, "pay 5", 1}, // The action is called pay.
+		"xml_name":       {`<beneficiary>5</beneficiary>`, "beneficiary", 0},
+		"not_xml":        {`<ann@example.com> wrote`, "ann@example.com", 1},
+		"utf16":          {"\xff\xfeN\x00o\x00r\x00d\x00", "nord", 1},
+		"field_name":     {`{"beneficiary":"Ann"}`, "beneficiary", 0},
+		"data_as_name":   {`{"INV-123":5}`, "inv 123", 1},
+		"two_values":     {`{"a":"12","b":"34"}`, "1234", 0},
+		"address":        {`{"to":"ann@web.de","cc":"bob@gmail.com"}`, "ann@gmail.com", 0},
 		"log_format":     {`{}`, "carnation", 0},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -48,14 +48,14 @@ func isStateOfJobs(s State) bool { return s == Waiting || s == PartlyDone || s =
 // the index uses, such as held. An empty name gives an empty state.
 func ParseState(name string) (State, error) {
 	// British English doubles the l of canceled.
-	fold := func(s string) string { return strings.ReplaceAll(string(appendFolded(nil, s)), "ll", "l") }
+	plain := func(s string) string { return strings.ReplaceAll(string(fold(s).chars), "ll", "l") }
 	for indexed, shown := range shownAs {
-		if fold(name) == indexed.String() {
+		if plain(name) == indexed.String() {
 			return shown, nil
 		}
 	}
 
-	if i := slices.IndexFunc(searchable, func(s State) bool { return fold(string(s)) == fold(name) }); i >= 0 {
+	if i := slices.IndexFunc(searchable, func(s State) bool { return plain(string(s)) == plain(name) }); i >= 0 {
 		return searchable[i], nil
 	}
 	if Trim(name) == "" {

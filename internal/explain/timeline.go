@@ -48,6 +48,7 @@ type Timeline struct {
 	decided    []*Decision     // by operators, in order
 	subject    *history.Action // the action for which this is a row; nil for the whole job
 	decision   *Decision       // the decision that a search has found
+	finding    *finding        // how the row matches a search; nil if it isn't the result of one
 }
 
 // NewTimeline derives a job's state from its history.

@@ -34,14 +34,14 @@ func IsForm(contentType string) bool {
 // WithoutBOM returns the JSON that follows a byte order mark, as UTF-8. It returns any other body
 // unchanged.
 func WithoutBOM(body []byte) []byte {
-	if text := toUTF8(body); !bytes.Equal(text, body) && json.Valid(text) {
+	if text := ToUTF8(body); !bytes.Equal(text, body) && json.Valid(text) {
 		return text
 	}
 	return body
 }
 
-// toUTF8 converts a text that begins with a byte order mark, and removes that mark.
-func toUTF8(text []byte) []byte {
+// ToUTF8 converts a text that begins with a byte order mark, and removes that mark.
+func ToUTF8(text []byte) []byte {
 	if len(text) == 0 || text[0] < utf8.RuneSelf { // Nearly every body has none, and shouldn't be copied.
 		return text
 	}

@@ -19,7 +19,7 @@ func isHTML(media string) bool { return media == "text/html" || media == "applic
 // a tag.
 func markupOf(body []byte) []byte {
 	const maxSize = 1 << 20 // Signs of failure come early, and parsing takes far more memory than the text.
-	text := bytes.TrimSpace(toUTF8(body[:min(len(body), maxSize)]))
+	text := bytes.TrimSpace(ToUTF8(body[:min(len(body), maxSize)]))
 	if !bytes.HasPrefix(text, []byte("<")) {
 		return nil
 	}

@@ -16,6 +16,7 @@ type findView struct {
 	explain.Filters
 	Where    string
 	Query    url.Values         // of this search; nil if there is none yet
+	Exact    *row               // the job whose ID is the text; nil if there is none
 	Progress iter.Seq[progress] // runs the search, and then sets the fields below
 
 	Summary, Counts, Error string
@@ -71,12 +72,6 @@ func (srv *server) find(w http.ResponseWriter, r *http.Request) error {
 	case s == explain.Search{}:
 		srv.show(w, r, http.StatusOK, "find", v)
 		return nil
-	case s == explain.Search{Text: s.Text} && !isExport:
-		// If the text is a job ID, go straight to that job.
-		if t, err := explain.Find(ctx, srv.log, v.Text); err == nil {
-			redirect(w, jobLink(t.ID))
-			return nil
-		}
 	case !s.Decided.IsZero():
 		v.At = "decided"
 		v.Title = "Decisions"
@@ -89,6 +84,11 @@ func (srv *server) find(w http.ResponseWriter, r *http.Request) error {
 	}
 	if isExport {
 		return srv.download(w, r, strings.ToLower(v.Title), s.Each)
+	}
+
+	// The search goes on, because another job may have replaced this one.
+	if t, err := explain.Find(ctx, srv.log, v.Text); err == nil {
+		v.Exact = &row{Row: explain.Row{Job: explain.Plain(t.ID), State: t.JobState()}, Link: jobLink(t.ID)}
 	}
 
 	v.State = strings.ToLower(string(s.State))

@@ -175,8 +175,8 @@ func TestActionIDs(t *testing.T) {
 	require.Contains(t, page, "order-2/charge")
 	status, _ = ask(t, d, "/job?id=order-2/refund", nil)
 	require.Equal(t, http.StatusNotFound, status)
-	status, _ = ask(t, d, "/find?text=order-2/charge", nil)
-	require.Equal(t, http.StatusSeeOther, status)
+	_, page = ask(t, d, "/find?text=order-2/charge", nil)
+	require.Contains(t, page, `The job with this ID: <a class="id" href="job?id=order-2">`)
 }
 
 func TestRejectedAfterDoubt(t *testing.T) {

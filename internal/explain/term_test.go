@@ -1,0 +1,75 @@
+package explain
+
+import (
+	"encoding/json"
+	"net/url"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+func TestTerm(t *testing.T) {
+	for _, row := range []struct {
+		text, value string
+		want        match
+	}{
+		{"tr_11", "TR_11", exactMatch},
+		{"tr_11", "tr_110", noMatch},
+		{"tr_11", "tr_211", noMatch},
+		{"tr 11", "tr_11", wholeMatch},
+		{"17.99", "1799", wholeMatch},
+		{"17.99", "1799123456", noMatch},
+		{"123", "INV-000123", partMatch},
+		{"123", "INV-100123", noMatch},
+		{"123", "000123", wholeMatch},
+		{"3957", "DE89370400440532013957", partMatch},
+		{"3957", "DE89 3704 0044 0532 0139 57", partMatch},
+		{"957", "DE89370400440532013957", noMatch},
+		{"INV-123", "invoice-000123", wholeMatch},
+		{"INV-0123", "acme/invoice-000123/pay", partMatch},
+		{"INV-123", "invoice-1230", noMatch},
+		{"INV-123", "reinvoice-123", noMatch},
+		{"INV-123", "invoice-paid-123", noMatch},
+		{"invoice-2081", "invoice-20817", noMatch},
+		{"voice-595", "invoice-595", partMatch},
+		{"DE89370400440532013000", "Pay to DE89 3704 0044 0532 0130 00, please", partMatch},
+		{"DE89 3704 0044 0532 0130 00", "Pay to DE89370400440532013000.", partMatch},
+		{"151 1234 5678", "+4915112345678", partMatch},
+		{"01234567", "01234567-89ab-4def-8123-456789abcdef", partMatch},
+		{"a1b2c3d4", "a1b2c3d489ab4def8123456789abcdef", partMatch},
+		{"a1b2c34", "a1b2c34489ab4def8123456789abcdef", noMatch},
+		{"山田太郎", "山田 太郎 様", partMatch},
+		{"Sondergaard", "SØNDERGAARD", wholeMatch},
+		{"Jose\u0301", "JOSÉ", exactMatch},
+		{"１２３", "123", wholeMatch},
+		{"€", "5 €", partMatch},
+		{"token1", "https://a.example/?api_key=token1", noMatch},
+	} {
+		m := newMatcher(row.text)
+		got, _ := m.rate(m.phrase, row.value, false)
+		assert.Equal(t, row.want, got, "%q in %q", row.text, row.value)
+	}
+}
+
+// The search skips a job whose raw events lack the text, however a value is escaped there.
+func FuzzRawTextHasMatch(f *testing.F) {
+	f.Add("INV-123", "line\ninvoice-000123")
+	f.Add("DE8937040044", "DE89\n3704\t0044")
+	f.Add("123", "a 123")
+	f.Add("Ørsted & 😀", "<Ørsted & 😀>")
+	f.Fuzz(func(t *testing.T, text, value string) {
+		m := newMatcher(text)
+		quoted, _ := json.Marshal(value)
+		if m == nil || len(m.phrase.pieces) == 0 || unescape(value) != value || json.Unmarshal(quoted, &value) != nil {
+			return
+		}
+
+		twice, _ := json.Marshal(string(quoted))
+		found, _ := m.rate(m.phrase, value, false)
+		for _, raw := range []string{string(quoted), string(twice), "a=" + url.QueryEscape(value)} {
+			clear(m.seen)
+			require.True(t, found == noMatch || m.isInRaw(raw), raw)
+		}
+	})
+}

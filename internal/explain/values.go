@@ -1,0 +1,189 @@
+package explain
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/base64"
+	"encoding/json"
+	"encoding/xml"
+	"io"
+	"iter"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/intentlog/intentlog/internal/headers"
+	"github.com/intentlog/intentlog/internal/history"
+	"github.com/intentlog/intentlog/internal/httpbody"
+	"github.com/intentlog/intentlog/store"
+)
+
+// This file lists what a search looks at: the values that a program, a service or an operator has
+// supplied. The log's own keys and numbers aren't among them.
+
+// valuesOf returns the values in some events. If hide is true, it leaves out bodies and the messages
+// of services.
+func valuesOf(records []*store.Record, hide bool) iter.Seq[Field] {
+	return func(yield func(Field) bool) {
+		v := &valueList{yield: yield, hide: hide}
+		for _, r := range records {
+			if r.Type == store.ActionRequested {
+				v.request(r)
+			} else {
+				v.event(r)
+			}
+		}
+	}
+}
+
+// valueList passes values to an iterator's function, until that has had enough.
+type valueList struct {
+	yield  func(Field) bool
+	hide   bool
+	isDone bool
+	depth  int // of the documents within values
+}
+
+func (v *valueList) add(name, value string) {
+	v.isDone = v.isDone || (value != "" && !v.yield(Field{name, value}))
+}
+
+func (v *valueList) request(r *store.Record) {
+	req, _ := history.ParseRequest(r.ActionID, r.Detail) // A damaged request is empty.
+	v.add("target", req.Target)
+	v.add("method", req.Method)
+	v.add("path", req.Path)
+	v.add("key", req.Terms.Key)
+
+	_, query, _ := strings.Cut(headers.Redact(req.Path), "?")
+	for _, f := range formFields(query) {
+		v.add(f.Name, f.Value)
+	}
+	for _, name := range slices.Sorted(maps.Keys(req.Header)) {
+		v.header(name, strings.Join(req.Header[name], ", "))
+	}
+	if !v.hide {
+		v.body("", req.Header.Get("Content-Type"), req.Payload)
+	}
+}
+
+// header adds a header, unless it only describes the message. A length would pass for an amount.
+func (v *valueList) header(name, value string) {
+	if !slices.Contains([]string{"Content-Type", "Content-Length", "Date"}, name) {
+		v.add(name, value)
+	}
+}
+
+func (v *valueList) event(r *store.Record) {
+	var doc struct {
+		Reference, Message, Name string
+		history.ResponseDoc
+		history.Value
+	}
+	if r.Type == store.Started || history.Decode(r.Detail, &doc) != nil {
+		return
+	}
+
+	v.add("reference", doc.Reference)
+	v.add("computation", doc.Name)
+	if d := decisionOf(r); d != nil {
+		v.add("decided by", d.By)
+		v.add("why", d.Why)
+	}
+	if v.hide {
+		return
+	}
+
+	v.add("message", doc.Message)
+	for _, name := range slices.Sorted(maps.Keys(doc.Header)) {
+		v.header(name, doc.Header[name])
+	}
+	response, _ := doc.Response() // A damaged one has no body.
+	v.body("response", doc.Header["Content-Type"], response.Body)
+	result, _ := doc.Bytes()
+	v.body("result", "", result)
+}
+
+// dataKey matches a field's name that is itself data, as in a map from invoice numbers to amounts.
+var dataKey = regexp.MustCompile(`\d{3}|@`)
+
+// body adds the values of a document, and of the documents within those. Text in no known format is
+// one value.
+func (v *valueList) body(name, contentType string, body []byte) {
+	const maxDepth = 4
+	if len(body) == 0 || v.isDone {
+		return
+	}
+	v.depth++
+	defer func() { v.depth-- }()
+
+	body = httpbody.ToUTF8(body)
+	trimmed := bytes.TrimSpace(body)
+	addField := func(f Field) { v.body(strings.Trim(name+"."+f.Name, "."), "", []byte(f.Value)) }
+	switch isNested := v.depth > 1; {
+	case v.depth > maxDepth:
+		v.add(name, string(body))
+	case isMultipart(contentType):
+		v.parts(name, contentType, body)
+	case httpbody.IsForm(contentType) && !json.Valid(body) && formFields(string(body)) != nil:
+		for _, f := range formFields(string(body)) {
+			addField(f)
+		}
+	case len(trimmed) > 0 && strings.IndexByte(`{["`, trimmed[0]) >= 0 && json.Valid(body) && (!isNested || trimmed[0] != '"'):
+		walkJSON(body, addField, func(key string) {
+			if dataKey.MatchString(key) {
+				v.add(cmp.Or(name, "body"), key)
+			}
+		})
+	case bytes.HasPrefix(trimmed, []byte("<")) && v.markup(name, body) && !isNested:
+	default: // This includes a value that only looks like markup, such as <ann@example.com>.
+		v.add(cmp.Or(name, "body"), string(body))
+	}
+}
+
+// parts adds the fields and the files of a multipart body.
+func (v *valueList) parts(name, contentType string, body []byte) {
+	isEmpty := true
+	for part, content := range partsOf(contentType, body) {
+		isEmpty = false
+		partName := strings.Trim(name+"."+part.FormName(), ".")
+		if strings.EqualFold(part.Header.Get("Content-Transfer-Encoding"), "base64") {
+			content, _ = io.ReadAll(base64.NewDecoder(base64.StdEncoding, bytes.NewReader(content))) // Any start of it is worth searching.
+		}
+		v.add(partName, part.FileName())
+		v.body(partName, part.Header.Get("Content-Type"), content)
+	}
+	if isEmpty {
+		v.add(cmp.Or(name, "body"), string(body))
+	}
+}
+
+// markup adds the texts and the attributes of XML or HTML, and reports whether it could read all.
+func (v *valueList) markup(name string, body []byte) (isComplete bool) {
+	dec := xml.NewDecoder(bytes.NewReader(body))
+	dec.Strict = false
+	dec.Entity = xml.HTMLEntity
+	dec.CharsetReader = func(_ string, r io.Reader) (io.Reader, error) { return r, nil }
+
+	element := name
+	for !v.isDone {
+		token, err := dec.RawToken()
+		if err != nil {
+			return err == io.EOF
+		}
+
+		switch token := token.(type) {
+		case xml.StartElement:
+			element = strings.Trim(name+"."+token.Name.Local, ".")
+			for _, a := range token.Attr {
+				if a.Name.Space != "xmlns" && a.Name.Local != "xmlns" {
+					v.add(element+"."+a.Name.Local, a.Value)
+				}
+			}
+		case xml.CharData:
+			v.body(element, "", bytes.TrimSpace(token))
+		}
+	}
+	return true
+}
