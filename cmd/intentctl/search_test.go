@@ -122,8 +122,9 @@ func TestSpreadsheetKeepsIDs(t *testing.T) {
 	require.NoError(t, err)
 	var got []string
 	for _, row := range rows[1:] {
-		amount, job, reference := row[5], row[9], row[13]
-		require.Equal(t, []string{"-5", job}, []string{amount, reference})
+		job := row[9]
+		require.Equal(t, "-5", row[5], "the amount")
+		require.Equal(t, job, row[13], "the reference")
 		if id, isMarked := strings.CutPrefix(job, "'"); isMarked {
 			got = append(got, id)
 		}
