@@ -24,17 +24,25 @@ var (
 	parties = keyFields[3:9] // words for a person or a company
 
 	// asides are the words of a field that is about something else, such as the sender or a fee.
-	asides = []string{"fee", "tax", "discount", "unit", "from", "sender", "debtor", "reply", "product", "attachment", "brand", "type", "id"}
+	// "units" is missing, because purchase_units and amount_minor_units hold the amount itself.
+	asides = []string{
+		"fee", "fees", "tax", "taxes", "discount", "discounts", "unit", "from", "sender", "senders", "debtor", "debtors", "reply",
+		"product", "products", "attachment", "attachments", "brand", "brands", "type", "types", "id", "ids",
+	}
 )
 
 // nameWords matches the words of a name in snake case, camel case or upper case.
-var nameWords = regexp.MustCompile(`[A-Z]?[a-z]+|[A-Z]+`)
+var nameWords = regexp.MustCompile(`IDs|[A-Z]?[a-z]+|[A-Z]+`)
 
-// hasWord reports whether the field's path has one of the words, or its plural.
+// hasWord reports whether the field's path has one of the words, which may be joined to one of
+// keyFields, as in fromname.
 func (f Field) hasWord(words ...string) bool {
 	return slices.ContainsFunc(nameWords.FindAllString(f.Name, -1), func(word string) bool {
 		word = strings.ToLower(word)
-		return slices.Contains(words, word) || slices.Contains(words, strings.TrimSuffix(word, "s")) || slices.Contains(words, strings.TrimSuffix(word, "es"))
+		return slices.ContainsFunc(words, func(wanted string) bool {
+			rest, hasPrefix := strings.CutPrefix(word, wanted)
+			return hasPrefix && (rest == "" || slices.Contains(keyFields, rest))
+		})
 	})
 }
 
@@ -42,6 +50,9 @@ func (f Field) hasWord(words ...string) bool {
 func (f Field) path() []string {
 	return strings.FieldsFunc(strings.ToLower(f.Name), func(c rune) bool { return c == '.' || c == '[' || c == ']' })
 }
+
+// parent returns the start of the field's name, which it shares with the others in its object.
+func (f Field) parent() string { return f.Name[:strings.LastIndexAny(f.Name, ".[")+1] }
 
 // rank returns the index of the first word that appears in the last part of the field's name, or
 // len(words) if none does.
@@ -96,7 +107,7 @@ func partyOf(fields []Field, header http.Header) Field {
 		return f.rank(parties)
 	}
 	isCandidate := func(f Field) bool {
-		return rank(f) < len(parties) && f.Value != "" && f.Value != "true" && f.Value != "false" && !f.hasWord(asides...) && !f.hasWord("item")
+		return rank(f) < len(parties) && f.Value != "" && f.Value != "true" && f.Value != "false" && !f.hasWord(asides...) && !f.hasWord("item", "items")
 	}
 	if candidates := filter(fields, isCandidate); len(candidates) > 0 {
 		return best(candidates, rank, hasSameText)
@@ -107,7 +118,7 @@ func partyOf(fields []Field, header http.Header) Field {
 		headers = append(headers, Field{name, strings.Join(header[name], ", ")})
 	}
 	rank = func(f Field) int {
-		if f.hasWord("recipient") {
+		if f.hasWord("recipient", "recipients") {
 			return slices.Index(parties, "recipient")
 		}
 		if i := (Field{Name: strings.ReplaceAll(f.Name, "-", ".")}).rank(parties); i > 0 { // X-App-Name is about the sender.
@@ -164,9 +175,12 @@ func (f Field) number() float64 {
 
 func (f Field) isCurrency() bool { return strings.Contains(strings.ToLower(f.Name), "currency") }
 
+// formatted matches an amount that is written for people, such as 1.234,56 or EUR 12.50.
+var formatted = regexp.MustCompile(`^-?(\pL{0,3}\p{Sc}?)\p{Zs}?-?\d[\d.,'\p{Zs}]*(\pL{0,3}\p{Sc}?)$`)
+
 // isAmount reports whether the field is a candidate for the request's amount.
 func (f Field) isAmount() bool {
-	if math.IsNaN(f.number()) || f.isCurrency() {
+	if f.isCurrency() || (math.IsNaN(f.number()) && !formatted.MatchString(f.Value)) {
 		return false
 	}
 
@@ -184,13 +198,18 @@ func (f Field) isAmount() bool {
 // amountOf returns the amount of a request. It never returns a currency without a number.
 func amountOf(fields []Field) amount {
 	field := best(filter(fields, Field.isAmount), byDepth("amount"), func(a, b Field) bool { return a.number() == b.number() && a.unit() == b.unit() })
-	if field.Value == "" {
+	if math.IsNaN(field.number()) { // Nobody can tell what 1,234 means, but no lesser field may stand in for it.
 		return amount{}
 	}
 
 	currencies := filter(fields, func(f Field) bool {
 		return f.isCurrency() && f.Value != "" && math.IsNaN(f.number()) && !f.hasWord(asides...)
 	})
+
+	// A currency in the same object as the amount is the amount's, whatever the rest of the body says.
+	if beside := filter(currencies, func(f Field) bool { return f.parent() == field.parent() }); len(beside) > 0 {
+		currencies = beside
+	}
 	return amount{Field: field, currency: best(currencies, byDepth("currency"), hasSameText).Value, unit: field.unit()}
 }
 
@@ -198,7 +217,9 @@ func amountOf(fields []Field) amount {
 // that a sorted list doesn't hide a large payment whose amount is unclear.
 func largestAmount(fields []Field) (largest float64) {
 	for _, f := range filter(fields, Field.isAmount) {
-		largest = max(largest, math.Abs(f.number()))
+		if n := math.Abs(f.number()); n > largest { // NaN is never larger.
+			largest = n
+		}
 	}
 	return largest
 }

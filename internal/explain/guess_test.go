@@ -38,14 +38,21 @@ func TestAmount(t *testing.T) {
 		`{"percents":1,"version":{"minor":2}}`:               "",
 		manyLines:                                            "50",
 
-		`{"amount":9,"source_currency":"EUR","target_currency":"USD"}`: "9",
-		`{"amount":9,"fee":{"currency":"USD"},"a":{"currency":"EUR"}}`: "9 EUR",
-		`{"amount":9,"source_currency":"USD","currency":"EUR"}`:        "9 EUR",
-		`lines[0][amount]=1&transfer[amount]=7&currency=eur`:           "7 eur",
+		`{"amount":9,"source_currency":"EUR","target_currency":"USD"}`:        "9",
+		`{"amount":9,"fee":{"currency":"USD"},"a":{"currency":"EUR"}}`:        "9 EUR",
+		`{"amount":9,"source_currency":"USD","currency":"EUR"}`:               "9 EUR",
+		`{"payout":{"amount":9,"currency":"EUR"},"account_currency":"USD"}`:   "9 EUR",
+		`{"amount":{"value":9,"currency":"EUR"},"settlement_currency":"USD"}`: "9 EUR",
+		`{"purchase_units":[{"amount":{"currency_code":"USD","value":"9"}}]}`: "9 USD",
+		`{"amount_minor_units":900,"taxamount":1,"UNITPRICE":3}`:              "900 minor units",
+		`{"amount":"1.234,56","exchange":{"price":1.08}}`:                     "",
+		`{"amount":"$1,234.56","total_items":3}`:                              "",
+		`{"price":"price_1ABC","total":9}`:                                    "9",
+		`lines[0][amount]=1&transfer[amount]=7&currency=eur`:                  "7 eur",
 	} {
 		assert.Equal(t, want, amountOf(fieldsOf(body)).String(), body)
 	}
-	assert.InDelta(t, 200, largestAmount(fieldsOf(`{"items":[{"amount":1},{"amount":-200}],"fee_amount":900}`)), 0)
+	assert.InDelta(t, 200, largestAmount(fieldsOf(`{"items":[{"amount":1},{"amount":-200},{"amount":"1,5"}],"fee_amount":900}`)), 0)
 }
 
 func TestParty(t *testing.T) {
@@ -58,6 +65,8 @@ func TestParty(t *testing.T) {
 		`{"items":[{"name":"Tea"}],"send_email":true}`:            "",
 		`{"attachments":[{"filename":"a.pdf"}],"to":"ann@a.b"}`:   "ann@a.b",
 		`{"billing":{"name":"Ann"},"shipping":{"name":"Ann"}}`:    "Ann",
+		`fromname=Us&replyto=us@a.b&to=ann`:                       "ann",
+		`{"customerIDs":"c1","email":"ann@a.b"}`:                  "ann@a.b",
 		`product_data[name]=Tea&mail[to]=ann`:                     "ann",
 	} {
 		assert.Equal(t, want, partyOf(fieldsOf(body), nil).Value, body)
