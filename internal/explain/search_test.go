@@ -3,6 +3,7 @@ package explain_test
 import (
 	"bytes"
 	"encoding/json"
+	"net/http"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -61,6 +62,10 @@ func TestSearchSpellings(t *testing.T) {
 		"xml_element":    {`<pay>5</pay>`, "pay 5", 1}, // The action is called pay.
 		"xml_name":       {`<beneficiary>5</beneficiary>`, "beneficiary", 0},
 		"not_xml":        {`<ann@example.com> wrote`, "ann@example.com", 1},
+		"xml_comment":    {`<a><!-- batch Zebra --></a>`, "zebra", 1},
+		"xml_latin1":     {"<?xml version=\"1.0\" encoding=\"ISO-8859-1\"?><a>J\xfcrgen Wei\xdf</a>", "Jürgen Weiß", 1},
+		"csv_latin1":     {"name;amount\nBj\xf6rk;3\n", "Björk", 1},
+		"stray_byte":     {"Björk \xff", "Björk", 1},
 		"utf16":          {"\xff\xfeN\x00o\x00r\x00d\x00", "nord", 1},
 		"field_name":     {`{"beneficiary":"Ann"}`, "beneficiary", 0},
 		"data_as_name":   {`{"INV-123":5}`, "inv 123", 1},
@@ -73,6 +78,23 @@ func TestSearchSpellings(t *testing.T) {
 			hold(t, w, "pay", []byte(c.body))
 			require.Equal(t, c.want, search(t, w.Log(), explain.Search{Text: c.text}).Matches)
 		})
+	}
+}
+
+// curl sends any body as a form.
+func TestSearchForms(t *testing.T) {
+	for body, text := range map[string]string{
+		`Pay Nordwind today`:            "nordwind",
+		`<to>Nordwind</to><sum a="1"/>`: "nordwind",
+		`{"to":"Nordwind","key":"a=b"}`: "nordwind",
+		`amounts[INV-123]=5`:            "INV-123",
+		`to=Okafor+%26+Sons`:            "Okafor & Sons",
+	} {
+		w := open(t, memstore.New(nil), intentlog.Target{Send: lose})
+		in := intent.POST("bank", "/", []byte(body))
+		in.Header = http.Header{"Content-Type": {"application/x-www-form-urlencoded"}}
+		require.NoError(t, w.Enqueue(t.Context(), "j", "pay", in))
+		require.Equal(t, 1, search(t, w.Log(), explain.Search{Text: text}).Matches, body)
 	}
 }
 

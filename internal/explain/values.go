@@ -12,6 +12,9 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"unicode/utf8"
+
+	"golang.org/x/text/encoding/charmap"
 
 	"github.com/intentlog/intentlog/internal/headers"
 	"github.com/intentlog/intentlog/internal/history"
@@ -108,6 +111,9 @@ func (v *valueList) event(r *store.Record) {
 // dataKey matches a field's name that is itself data, as in a map from invoice numbers to amounts.
 var dataKey = regexp.MustCompile(`\d{3}|@`)
 
+// formStart matches the start of a form. curl gives that type to any body, including JSON and XML.
+var formStart = regexp.MustCompile(`^[^\s<{\["=&][^\s=&]*=`)
+
 // body adds the values of a document, and of the documents within those. Text in no known format is
 // one value.
 func (v *valueList) body(name, contentType string, body []byte) {
@@ -118,28 +124,52 @@ func (v *valueList) body(name, contentType string, body []byte) {
 	v.depth++
 	defer func() { v.depth-- }()
 
-	body = httpbody.ToUTF8(body)
+	if !isMultipart(contentType) { // Each part has its own encoding.
+		body = decodeText(body)
+	}
 	trimmed := bytes.TrimSpace(body)
 	addField := func(f Field) { v.body(strings.Trim(name+"."+f.Name, "."), "", []byte(f.Value)) }
+	addKey := func(key string) {
+		if dataKey.MatchString(key) {
+			v.add(cmp.Or(name, "body"), key)
+		}
+	}
+
 	switch isNested := v.depth > 1; {
 	case v.depth > maxDepth:
 		v.add(name, string(body))
 	case isMultipart(contentType):
 		v.parts(name, contentType, body)
-	case httpbody.IsForm(contentType) && !json.Valid(body) && formFields(string(body)) != nil:
+	case httpbody.IsForm(contentType) && formStart.Match(body) && formFields(string(body)) != nil:
 		for _, f := range formFields(string(body)) {
+			addKey(f.Name)
 			addField(f)
 		}
 	case len(trimmed) > 0 && strings.IndexByte(`{["`, trimmed[0]) >= 0 && json.Valid(body) && (!isNested || trimmed[0] != '"'):
-		walkJSON(body, addField, func(key string) {
-			if dataKey.MatchString(key) {
-				v.add(cmp.Or(name, "body"), key)
-			}
-		})
+		walkJSON(body, addField, addKey)
 	case bytes.HasPrefix(trimmed, []byte("<")) && v.markup(name, body) && !isNested:
 	default: // This includes a value that only looks like markup, such as <ann@example.com>.
 		v.add(cmp.Or(name, "body"), string(body))
 	}
+}
+
+// decodeText returns a text in UTF-8. It reads stray bytes as Windows-1252, in which Excel saves CSV
+// and many banks write XML.
+func decodeText(text []byte) (decoded []byte) {
+	text = httpbody.ToUTF8(text)
+	if utf8.Valid(text) || bytes.IndexByte(text, 0) >= 0 { // The latter is no text.
+		return text
+	}
+
+	for len(text) > 0 {
+		r, size := utf8.DecodeRune(text)
+		if size == 1 {
+			r = charmap.Windows1252.DecodeByte(text[0])
+		}
+		decoded = utf8.AppendRune(decoded, r)
+		text = text[size:]
+	}
+	return decoded
 }
 
 // parts adds the fields and the files of a multipart body.
@@ -159,7 +189,7 @@ func (v *valueList) parts(name, contentType string, body []byte) {
 	}
 }
 
-// markup adds the texts and the attributes of XML or HTML, and reports whether it could read all.
+// markup adds the texts, attributes and comments of XML or HTML, and reports whether it could read all.
 func (v *valueList) markup(name string, body []byte) (isComplete bool) {
 	dec := xml.NewDecoder(bytes.NewReader(body))
 	dec.Strict = false
@@ -181,6 +211,8 @@ func (v *valueList) markup(name string, body []byte) (isComplete bool) {
 					v.add(element+"."+a.Name.Local, a.Value)
 				}
 			}
+		case xml.Comment:
+			v.add("comment", string(bytes.TrimSpace(token)))
 		case xml.CharData:
 			v.body(element, "", bytes.TrimSpace(token))
 		}
