@@ -27,7 +27,7 @@ var (
 	// "units" is missing, because purchase_units and amount_minor_units hold the amount itself.
 	asides = []string{
 		"fee", "fees", "tax", "taxes", "discount", "discounts", "unit", "from", "sender", "senders", "debtor", "debtors", "reply",
-		"product", "products", "attachment", "attachments", "brand", "brands", "type", "types", "id", "ids",
+		"product", "products", "attachment", "attachments", "brand", "brands", "type", "types", "id", "ids", "count",
 	}
 )
 
@@ -80,18 +80,18 @@ func best(candidates []Field, rank func(Field) int, isSame func(a, b Field) bool
 	return first
 }
 
-// byDepth ranks the field that is called just name first, and the others by how deep they are in the
-// body. An object such as {"value":"9.50","currency":"EUR"} counts as one field.
+// byDepth ranks fields by how deep they are in the body, and at each depth the one that is called
+// just name first. An object such as {"value":"9.50","currency":"EUR"} counts as one field.
 func byDepth(name string) func(Field) int {
 	return func(f Field) int {
 		path := f.path()
 		if len(path) > 1 && path[len(path)-1] == "value" {
 			path = path[:len(path)-1]
 		}
-		if slices.Equal(path, []string{name}) {
-			return 0
+		if len(path) > 0 && path[len(path)-1] == name {
+			return 2*len(path) - 1
 		}
-		return len(path)
+		return 2 * len(path)
 	}
 }
 
@@ -173,7 +173,10 @@ func (f Field) number() float64 {
 	return n
 }
 
-func (f Field) isCurrency() bool { return strings.Contains(strings.ToLower(f.Name), "currency") }
+func (f Field) isCurrency() bool {
+	name := strings.ToLower(f.Name)
+	return strings.Contains(name, "currency") && !strings.Contains(name, "concurrency")
+}
 
 // formatted matches an amount that is written for people, such as 1.234,56 or EUR 12.50.
 var formatted = regexp.MustCompile(`^-?(\pL{0,3}\p{Sc}?)\p{Zs}?-?\d[\d.,'\p{Zs}]*(\pL{0,3}\p{Sc}?)$`)
