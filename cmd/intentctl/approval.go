@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -53,12 +54,18 @@ func (a *approval) pin(ctx context.Context, log store.WorkerStore) (time.Time, e
 }
 
 // approve returns an error unless the selection is the batch of the dry run.
-func (a *approval) approve(s *explain.Selection) error {
+func (a *approval) approve(ctx context.Context, log store.WorkerStore, s *explain.Selection) error {
 	if s.Approve(a.count) {
 		return nil
 	}
-	return fmt.Errorf("%s now, not %s, so this run saved nothing\n%s\nrepeat the dry run, and copy its --count and --until",
-		explain.Count(s.Ready()+s.Yours, "request matches", "requests match"), explain.Number(a.count), strings.Join(s.News(), "\n"))
+	s.NameEnded(ctx, log)
+
+	next := "repeat the dry run, and copy its --count and --until"
+	if s.Resent() != nil {
+		next = stopBatchAdvice
+	}
+	return fmt.Errorf("%s now, not %s, so this run saved nothing\n%s", explain.Count(s.Ready()+s.Yours, "request matches", "requests match"),
+		explain.Number(a.count), strings.Join(slices.Concat(s.News(), s.LeftOut(), []string{next}), "\n"))
 }
 
 // printDryRun says what a ruling would do, and how to go ahead.

@@ -216,7 +216,7 @@ func TestApprovalAfterResend(t *testing.T) {
 
 		time.Sleep(time.Minute)
 		m.send(receipt.ReasonTransport, letters...)
-		require.Contains(t, m.run(t.Context(), exitFailure, approved), "1 request has ended, or may have reached the service, since you looked.")
+		require.Contains(t, m.run(t.Context(), exitFailure, approved), "1 request was sent again since you looked")
 		require.Contains(t, m.run(t.Context(), exitFailure, "reject "+hold+" --by ada --why absent"), "it was sent again, and may have arrived")
 	})
 }

@@ -150,7 +150,7 @@ func (c *canceler) cancelMatching(ctx context.Context, log store.WorkerStore) er
 		c.printDryRun(c.tool, s)
 		return nil
 	}
-	if err := c.approve(s); err != nil {
+	if err := c.approve(ctx, log, s); err != nil {
 		return err
 	}
 

@@ -51,7 +51,7 @@ func listCommand(t *tool) *cobra.Command {
 		Long: `Show the requests that are on hold, grouped by service and reason. The service is the part of a
 target's name before the first / or :, so the targets bank/acme and bank/zenith share a group.
 
-Each row ends with the hold's failure, by which --failure selects: an HTTP status, or one of
+Each row ends with the hold's reason and its failure. The failure is an HTTP status, or one of
 ` + strings.Join(explain.FailureWords(), ", ") + `. If a request was sent several times and failed
 in different ways, they are joined, as in 503+timeout.
 
@@ -265,6 +265,9 @@ func printRows(t *tool, timelines []*explain.Timeline) {
 	for _, timeline := range timelines {
 		row := explain.RowOf(timeline, t.hide)
 		printf(w, "  %s\t%s\t%s\t%s\t%s\t%s\t%s", row.Job, row.Name, row.State, row.Age, row.Target, row.Route, row.Title)
+		if row.Reason != "" {
+			printf(w, "\t%s", row.Reason)
+		}
 		if row.Failure != "" {
 			printf(w, "\t%s", row.Failure)
 		}

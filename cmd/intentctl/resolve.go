@@ -26,7 +26,8 @@ type resolver struct {
 func resolveCommands(t *tool) (commands []*cobra.Command) {
 	for _, d := range []struct{ decision, short, effect string }{
 		{history.Confirm, "Record that held requests took effect", "Nothing is sent, and the jobs continue."},
-		{history.Reject, "Record that held requests didn't take effect and shouldn't be sent", "Nothing is sent, and the jobs continue without them."},
+		{history.Reject, "Record that held requests didn't take effect and shouldn't be sent", "Nothing is sent, and the jobs continue without them.\n" +
+			"If workers are still retrying a request, stop it with \"intentctl cancel\" before you look at the service."},
 		{history.Retry, "Record that held requests didn't take effect, and send them again", "A worker sends each request once more. If the service doesn't detect duplicates, the request may take effect twice.\n" +
 			"A request that \"intentctl cancel\" has stopped is sent only if you name its hold by ID, or use --reason canceled."},
 	} {
@@ -46,7 +47,10 @@ Or select the holds with a filter such as --target. The command then does a dry 
 requests by action, and the later ones that their jobs will send. To apply the decision, run it again
 with the --count and --until that it prints. Newer holds are left alone. The dry run also shows
 whether the requests failed in different ways, such as with a 503 or a broken connection. Use
---failure to decide only those that failed in one way.`,
+--failure to decide only those that failed in one way.
+
+With a filter or several names, a hold with the reason duplicate_effect or contradicted is left as it
+is, and named. Decide it by itself, or select it with --reason.`,
 			Example: "  intentctl " + d.decision + ` invoice-20817 --by ada --why "the statement of 17 December"` + "\n  intentctl " + d.decision + " --target mail --reason no_lookup",
 			RunE: t.run(func(ctx context.Context, args []string) error {
 				return t.withLog(ctx, writeIf(len(args) > 0 || r.count > 0), func(log store.WorkerStore) error { return r.resolve(ctx, log, args) })
@@ -90,7 +94,7 @@ func (r *resolver) resolve(ctx context.Context, log store.WorkerStore, args []st
 	if err != nil {
 		return err
 	}
-	if err := r.checkCount(s); err != nil {
+	if err := r.checkCount(ctx, log, s); err != nil {
 		return err
 	}
 
@@ -99,15 +103,20 @@ func (r *resolver) resolve(ctx context.Context, log store.WorkerStore, args []st
 		r.printDryRun(r.tool, s)
 		return nil
 	}
-	return printTally(ctx, r.tool, apply(ctx, r.tool, log, s))
+
+	err = printTally(ctx, r.tool, apply(ctx, r.tool, log, s))
+	if len(args) > 0 && s.Contradictory > 0 { // Unlike a dry run's count, the names included them.
+		return exitFailure
+	}
+	return err
 }
 
 // checkCount returns an error unless the selection has what the operator has approved, or a dry run
 // has anything to approve.
-func (r *resolver) checkCount(s *explain.Selection) error {
+func (r *resolver) checkCount(ctx context.Context, log store.WorkerStore, s *explain.Selection) error {
 	switch {
 	case r.count > 0:
-		return r.approve(s)
+		return r.approve(ctx, log, s)
 	case r.filter != (filter{}) && s.Ready() == 0 && s.LeftOut() != nil:
 		return fmt.Errorf("none of the matching holds allows this decision: intentctl trace JOB shows what is possible\n%s", strings.Join(s.LeftOut(), "\n"))
 	case r.filter != (filter{}) && s.Ready() == 0:
@@ -117,6 +126,9 @@ func (r *resolver) checkCount(s *explain.Selection) error {
 }
 
 func (r *resolver) printWarnings(s *explain.Selection) {
+	if meaning := s.Meaning(); meaning != "" {
+		r.printf("%s\n", meaning)
+	}
 	for _, risk := range explain.SortRisks(slices.Collect(maps.Keys(s.Risks))) {
 		r.printf("%s %s\n", risk.Lead(s.Risks[risk]), risk.Text)
 	}

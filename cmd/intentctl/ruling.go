@@ -39,9 +39,9 @@ func cleanRuling(r explain.Ruling) (explain.Ruling, error) {
 }
 
 // selectNamed selects what the job, action or hold IDs stand for. It fails if the ruling can't land
-// on one of them, so that nothing is applied halfway.
+// on one of them, so that nothing is applied halfway. Only a contradiction among several is left out.
 func selectNamed(ctx context.Context, t *tool, log store.WorkerStore, r explain.Ruling, args []string) (*explain.Selection, error) {
-	s := &explain.Selection{Ruling: r}
+	s := &explain.Selection{Ruling: r, IsBulk: len(args) > 1}
 	for batch := range slices.Chunk(args, 200) {
 		names, err := explain.ReadNames(ctx, log, batch...)
 		if err != nil {
@@ -85,10 +85,14 @@ func addName(t *tool, s *explain.Selection, arg string, name explain.Name, verbo
 		return withNextStep(fmt.Errorf("job %q has no action", job.ID), job)
 	}
 
+	if a := name.Retried(); a != nil && s.Verdict == history.Reject {
+		return fmt.Errorf("%q is still being retried, and may have taken effect since you looked, so nothing was done\n%s", arg, stopAdvice(a.ID))
+	}
+
 	for i, answer := range s.Add(job, points...) {
 		d := answer.Decision
 		switch answer.Result {
-		case explain.Lands, explain.Busy:
+		case explain.Lands, explain.Busy, explain.Contradictory:
 		case explain.Impossible:
 			if err := whyImpossible(job, points[i], s.Verdict); err != nil {
 				return err
@@ -97,6 +101,9 @@ func addName(t *tool, s *explain.Selection, arg string, name explain.Name, verbo
 			// A withdrawal has done its job whoever made it, but a reference that wasn't saved is lost.
 			isSaved := answer.Result == explain.Yours && (s.Reference == "" || s.Reference == d.Reference)
 			isWithdrawn := d != nil && s.Withdraws() && d.Is(s.Verdict)
+			if answer.Resent {
+				return fmt.Errorf("%q: %s\nnothing was done; %s", arg, answer.Explain(s.Ruling), stopAdvice(points[i].Action))
+			}
 			if !isSaved && !isWithdrawn {
 				return fmt.Errorf("%q: %s\nnothing was done; review the job with intentctl trace %s", arg, answer.Explain(s.Ruling), job.ID)
 			}
@@ -107,6 +114,16 @@ func addName(t *tool, s *explain.Selection, arg string, name explain.Name, verbo
 	}
 	return nil
 }
+
+// stopAdvice says how to reject an action that workers keep retrying.
+func stopAdvice(action string) string {
+	return "stop the retries with intentctl cancel " + action + ", look at the service again, and then use intentctl confirm or reject " + action
+}
+
+// stopBatchAdvice is like stopAdvice, for many requests. A filter for holds can select more when it
+// is passed to cancel.
+const stopBatchAdvice = "to stop the retries, run intentctl cancel with a filter that has --reason, without which it also cancels queued requests\n" +
+	"then look at the service again, and decide after a new dry run; stopped holds usually have --reason canceled"
 
 // whyImpossible returns the error for a verdict that a point doesn't allow. It is nil if that needn't
 // stop the command.
@@ -152,6 +169,15 @@ func printTally(ctx context.Context, t *tool, tally *explain.Tally) error {
 	t.printf("%s.\n", tally)
 	for _, note := range tally.Notes() {
 		t.printf("%s\n", note)
+	}
+	if skipped := tally.Skipped(); len(skipped) > explain.MaxNamed {
+		t.printf("Skipped:\n")
+		for _, id := range skipped {
+			t.printf("  %s\n", explain.Plain(id))
+		}
+	}
+	if tally.Resent() != nil {
+		printf(t.stderr, "intentctl: %s\n", stopBatchAdvice)
 	}
 	if !tally.Complete() {
 		return exitFailure

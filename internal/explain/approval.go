@@ -85,16 +85,40 @@ func (s *Selection) missing() int {
 }
 
 // News says what has become of the approved requests on which the ruling doesn't land.
-func (s *Selection) News() []string { return s.explain(s.missing()) }
+func (s *Selection) News() []string { return s.explain(s.missing(), s.ended) }
 
-// batch collects the requests that matched a query at the time when the operator looked.
-type batch struct {
-	*Selection
-	query   Query
-	visited map[string]bool // A job that moves on to its next action is listed again.
+// NameEnded looks for the approved requests whose jobs had ended before the selection was made, so
+// that [Selection.News] can name them. No index has such jobs, so it gives up in a very large log.
+func (s *Selection) NameEnded(ctx context.Context, log store.WorkerStore) {
+	if s.visited == nil || s.missing() == 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+	defer cancel()
+
+	q := s.query
+	b := q.newBatch(s.Ruling)
+	_ = ViewEach(ctx, log, true, func(h store.History) error { // Those that aren't found are still counted.
+		n := len(h.Records)
+		if n == 0 || h.Records[n-1].CommitMS <= q.Seen.UnixMilli() || s.visited[h.Job] || !strings.Contains(h.Job, q.Job) {
+			return nil
+		}
+		if err := b.visit(NewTimeline(h)); err != nil || b.Changed < s.missing() {
+			return err
+		}
+		return errEnough
+	})
+	s.ended = b.named(Changed, "")
 }
 
-func (q Query) newBatch(r Ruling) *batch { return &batch{q.newSelection(r), q, map[string]bool{}} }
+// batch collects the requests that matched a query at the time when the operator looked.
+type batch struct{ *Selection }
+
+func (q Query) newBatch(r Ruling) *batch {
+	s := q.newSelection(r)
+	s.visited = map[string]bool{} // A job that moves on to its next action is listed again.
+	return &batch{s}
+}
 
 // visitOthers visits the open jobs that don't match the query now, but are worth reading.
 func (b *batch) visitOthers(ctx context.Context, log store.WorkerStore, isWorthReading func(store.Entry) bool) error {
@@ -116,7 +140,7 @@ func (b *batch) visit(t *Timeline) error {
 	q := b.query
 	if t.Err != nil {
 		if q.rowsOf(t) != nil && b.Verdict != Cancel {
-			b.Impossible++
+			b.Answers.add(t.ID, Answer{Result: Impossible})
 		}
 		return nil
 	}
@@ -124,7 +148,8 @@ func (b *batch) visit(t *Timeline) error {
 	then := t.upTo(t.eventsAt(q.Seen))
 	var points []Point
 	for _, row := range q.rowsOf(then) {
-		if row.subject != nil {
+		// A contradiction that was left out is no part of the batch, even once somebody has closed it.
+		if a := row.subject; a != nil && (!b.leaves(a) || t.Job.Action(a.ID).Contradiction != nil) {
 			points = append(points, then.Current(row.subject.ID))
 		}
 	}

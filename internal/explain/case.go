@@ -242,20 +242,8 @@ func (c *Case) Choices() []Choice {
 	if c == nil || c.ID == "" {
 		return nil
 	}
-	switch c.Reason {
-	case receipt.ReasonDuplicateEffect:
-		return []Choice{{
-			Value: history.Confirm, Label: "There is no duplicate, or I have undone it", Button: "Close the hold",
-			Effect: "The request stays marked as done, with its original receipt.", IfWrong: ifDuplicateRemains(c.Service),
-		}}
-	case receipt.ReasonContradicted:
-		return []Choice{{
-			Value: history.Confirm, Label: "It happened after all", Button: "Mark as done",
-			Effect: "The request is recorded as done, and the job continues.", IfWrong: IfWrong(history.Confirm, c.Service),
-		}, {
-			Value: history.Reject, Label: "It did not happen, or it was undone", Button: "Let the rejection stand",
-			Effect: "The job continues without it.", IfWrong: IfWrong(history.Reject, c.Service),
-		}}
+	if history.IsContradiction(c.Reason) {
+		return ContradictionChoices(c.Reason, c.Service)
 	}
 
 	choices := Choices(c.Service, c.MayHaveArrived, c.OffersRetry())

@@ -1,10 +1,12 @@
 package explain
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
 
+	"github.com/intentlog/intentlog/internal/decide"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/ids"
 	"github.com/intentlog/intentlog/store"
@@ -74,6 +76,23 @@ func (n Name) Points(verdict string) ([]Point, *Decision) {
 		return nil, earlier
 	}
 	return points, nil
+}
+
+// Retried returns the action that the name stands for, if workers keep sending it although it is on
+// hold. Otherwise it returns nil, as it does for a hold ID. Only that ID says which of the requests an
+// operator knew about when they looked at the service, and a later one may have taken effect.
+func (n Name) Retried() *history.Action {
+	t := n.Job
+	a := cmp.Or(t.Job.Action(n.Action), t.Subject())
+	if n.hold != "" || a == nil || a.Status != history.Held || t.CancelVerdict(a) != history.Stop || !decide.AutoResolves(a.Hold.Reason, a.Hold.Manual) {
+		return nil
+	}
+
+	firstHold := slices.IndexFunc(t.Records, func(r store.Record) bool { return r.ActionID == a.ID && r.Type == store.HoldUnknown })
+	if slices.ContainsFunc(t.sent, func(r sentRequest) bool { return r.action == a.ID && r.end.Step > t.Records[firstHold].Step }) {
+		return a
+	}
+	return nil
 }
 
 // isUsedBy reports whether an earlier decision keeps the name from being used for a verdict.

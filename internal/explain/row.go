@@ -22,6 +22,7 @@ type Row struct {
 	Party, Amount Field   // guessed from the body, so they are shown with their names; zero if not found
 	Found         []Field // for a result of a search: its reference, and the values that matched
 	Route, Target string  // of the request; Route is the error if the job can't be read
+	Reason        string  // of the hold
 	Failure       string  // see [Timeline.Failure]; empty unless a request has failed
 	Message       string  // of the hold
 	Schedule      []Field
@@ -65,6 +66,9 @@ func RowOf(t *Timeline, hide bool) Row {
 		}
 	}
 
+	if row.State == OnHold {
+		row.Reason = Line(string(t.Subject().CurrentHold().Reason), 40)
+	}
 	if failure := t.Failure(); failure != "" && failure != noFailure {
 		row.Failure = failure
 		if !hide {

@@ -1,11 +1,13 @@
 package explain
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/intentlog/intentlog/internal/history"
+	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
 )
 
@@ -24,6 +26,9 @@ type Point struct {
 	Action string // empty for the whole job
 	Events int32
 }
+
+// id returns the ID of the action, or else of the job.
+func (p Point) id() string { return cmp.Or(p.Action, p.Job) }
 
 // Current returns the point for an action as the timeline shows it.
 func (t *Timeline) Current(action string) Point { return Point{t.ID, action, t.Job.Events} }
@@ -70,14 +75,15 @@ type Result uint8
 
 // The results of a ruling.
 const (
-	Lands      Result = iota // it may be written now
-	Saved                    // it has just been written
-	Yours                    // the same author had already saved the same verdict
-	Theirs                   // another decision was saved first
-	Changed                  // the request has ended, or more may have taken effect
-	Busy                     // a worker is retrying the request, so the rule has to wait for the result
-	Impossible               // the request doesn't allow the verdict
-	WasStopped               // the request was stopped before the author looked, and stays so
+	Lands         Result = iota // it may be written now
+	Saved                       // it has just been written
+	Yours                       // the same author had already saved the same verdict
+	Theirs                      // another decision was saved first
+	Changed                     // the request has ended, or more may have taken effect
+	Busy                        // a worker is retrying the request, so the rule has to wait for the result
+	Impossible                  // the request doesn't allow the verdict
+	WasStopped                  // the request was stopped before the author looked, and stays so
+	Contradictory               // a decision for many leaves the hold; see [Query.Leaves]
 )
 
 // Answer is the log's answer to a ruling.
@@ -85,8 +91,13 @@ type Answer struct {
 	Result   Result
 	Decision *Decision // for Yours, Theirs and WasStopped, and for a withdrawal that is Saved
 
-	hold   string // the ID of the action's current hold, for Lands
-	change string // a phrase, for Changed
+	// Resent reports that a rejection is answered with Changed because the request was sent again.
+	// That can go on for as long as workers retry it.
+	Resent bool
+
+	reason receipt.Reason // for Contradictory
+	hold   string         // the ID of the action's current hold, for Lands
+	change string         // a phrase, for Changed
 }
 
 // Judge applies the rule.
@@ -122,7 +133,7 @@ func (t *Timeline) Judge(p Point, r Ruling) Answer {
 	}
 
 	if change := t.changeSince(then, p.Action, r); change != "" {
-		return Answer{Result: Changed, change: change}
+		return Answer{Result: Changed, change: change, Resent: change == sentAgain && r.Verdict == history.Reject}
 	}
 	switch a := t.Job.Action(p.Action); {
 	case !r.needsHold():
@@ -181,14 +192,22 @@ func (t *Timeline) changeSince(then *Timeline, action string, r Ruling) string {
 		return "the service has reported something new"
 	case a.CurrentHold() == nil && a.Status != history.Requested && a.Status != old.Status:
 		return "it is now " + strings.ToLower(string(StateOf(a)))
-	case r.needsHold() && a.Sent > old.Sent && (old.Sent == 0 || !t.isOneEffect(a)):
-		return "it was sent again, and may have arrived"
+	case !r.needsHold() || a.Sent == old.Sent:
+	case r.Verdict == history.Reject: // A key rules out a second effect, but a rejection says that there was none.
+		return sentAgain
+	case old.Sent == 0 || !t.isOneEffect(a):
+		return sentAgain
 	}
 	return ""
 }
 
+const sentAgain = "it was sent again, and may have arrived"
+
+// cancelFirst is the way out if a rejection is refused because of a retry.
+const cancelFirst = "Cancel first, which stops the retries. Then look at the service again, and decide."
+
 // isOneEffect reports whether all of an action's requests together can't have done more than the
-// first one alone. That keeps decisions possible during an outage, in which workers keep retrying.
+// first one alone. That keeps a confirmation possible during an outage, in which workers keep retrying.
 func (t *Timeline) isOneEffect(a *history.Action) bool {
 	terms := a.KnownTerms()
 	sentWithin := time.Duration(a.LastSendMS-a.FirstSendMS) * time.Millisecond
@@ -208,7 +227,11 @@ func (a Answer) Explain(r Ruling) string {
 	case WasStopped:
 		return "The request was already stopped. " + a.Decision.Named() + "."
 	case Changed:
-		return "The request has changed since you saw it: " + a.change + "."
+		text := "The request has changed since you saw it: " + a.change + "."
+		if a.Resent {
+			text += " " + cancelFirst
+		}
+		return text
 	case Busy:
 		return "A worker is trying the request right now. Decide again in a moment."
 	case Impossible:

@@ -18,6 +18,9 @@ type Selection struct {
 	Ruling
 	Answers // for the requests on which the ruling doesn't land
 
+	// IsBulk reports that the operator hasn't looked at one hold, but decides many. See [Query.Leaves].
+	IsBulk bool
+
 	Risks map[Risk]int // number of requests, by what could go wrong with them
 	Mix   Mix          // the failures of the requests on which it lands
 	Later Later        // what waits behind those
@@ -32,8 +35,13 @@ type Selection struct {
 	claimed int  // for how many it has to wait for a worker, or for its lease
 	inDoubt bool // one of the held ones may have arrived
 
-	keepsStops bool // see [Query.KeepsStops]
-	approved   int  // see [Selection.Approve]
+	contradiction receipt.Reason // of their holds, if those are contradictions
+
+	query      Query           // zero if the requests were named
+	visited    map[string]bool // the jobs in which the query has been looked for; nil for ticked rows
+	keepsStops bool            // see [Query.KeepsStops]
+	approved   int             // see [Selection.Approve]
+	ended      []string        // see [Selection.NameEnded]
 }
 
 // selected is a request on which a ruling lands. It is kept small, because a selection can contain
@@ -70,7 +78,7 @@ func (s *Selection) Add(t *Timeline, points ...Point) (answers []Answer) {
 		p = Point{strings.Clone(p.Job), strings.Clone(p.Action), p.Events}
 		s.has[p.Action] = true
 		if answer.Result != Lands && answer.Result != Busy {
-			s.Answers.add(answer)
+			s.Answers.add(p.id(), answer)
 			continue
 		}
 
@@ -94,8 +102,14 @@ func (s *Selection) Add(t *Timeline, points ...Point) (answers []Answer) {
 	return answers
 }
 
-// judge applies the rule, and keeps a retry from undoing a stop that the operator didn't ask for.
+// judge applies the rule. It also keeps the ruling from closing a contradiction, or undoing a stop,
+// that the operator didn't ask for.
 func (s *Selection) judge(t *Timeline, p Point) Answer {
+	// A hold that has become a contradiction since is for the rule, which says that it has changed.
+	if a := t.Job.Action(p.Action); t.Err == nil && a != nil && a.Contradiction != nil && s.leaves(t.upTo(p.Events).Job.Action(p.Action)) {
+		return Answer{Result: Contradictory, reason: a.Contradiction.Reason}
+	}
+
 	answer := t.Judge(p, s.Ruling)
 	if s.keepsStops && answer.Result == Lands {
 		if stop := t.StopOf(t.Job.Action(p.Action)); stop != nil {
@@ -103,6 +117,11 @@ func (s *Selection) judge(t *Timeline, p Point) Answer {
 		}
 	}
 	return answer
+}
+
+// leaves is [Query.Leaves] for the selection's ruling.
+func (s *Selection) leaves(a *history.Action) bool {
+	return s.IsBulk && s.Verdict != CheckNow && s.query.Leaves(a)
 }
 
 // isClaimed reports whether a worker may be sending one of the job's requests.
@@ -125,6 +144,9 @@ func (s *Selection) describe(t *Timeline, p Point, answer Answer) {
 
 	t = t.For(t.Job.Action(p.Action))
 	s.Mix.add(t.Failure(), t.ID)
+	if h := t.Subject().Contradiction; h != nil {
+		s.contradiction = h.Reason
+	}
 	s.inDoubt = s.inDoubt || t.Subject().MayHaveArrived()
 	if s.Verdict == history.Retry || !t.Subject().MayHaveArrived() { // Making a Case is slow.
 		for _, risk := range CaseOf(t).Risks(s.Verdict) {
@@ -143,7 +165,7 @@ func (s *Selection) Lands(action string) bool {
 func (q Query) KeepsStops() bool { return q.Reason != string(receipt.ReasonCanceled) }
 
 func (q Query) newSelection(r Ruling) *Selection {
-	return &Selection{Ruling: r, keepsStops: r.Verdict == history.Retry && q.KeepsStops()}
+	return &Selection{Ruling: r, IsBulk: true, query: q, keepsStops: r.Verdict == history.Retry && q.KeepsStops()}
 }
 
 // SelectMarks selects the rows that a form names by their [Timeline.Mark]. If q.Seen is set, the
@@ -174,7 +196,7 @@ func (q Query) SelectMarks(ctx context.Context, log store.WorkerStore, r Ruling,
 			isNewer := t.eventsAt(q.Seen) < p.Events
 			p.Events = min(p.Events, t.eventsAt(q.Seen))
 			if isNewer && !t.upTo(p.Events).allows(p.Action, r.Verdict) {
-				s.Changed++
+				s.Answers.add(p.id(), Answer{Result: Changed})
 			} else {
 				points = append(points, p)
 			}

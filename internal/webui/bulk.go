@@ -46,7 +46,7 @@ func (srv *server) applyToList(w http.ResponseWriter, r *http.Request, f form) e
 		srv.noteReadError(r.Context(), &f, err)
 		return srv.list(w, r, f)
 	}
-	if !f.checkSelection(s) {
+	if !f.checkSelection(r.Context(), srv.log, s) {
 		return srv.list(w, r, f)
 	}
 
@@ -97,7 +97,7 @@ const maxCounted = 5000
 // It also replaces the list's own count, which is from a moment before the form's time. Otherwise a
 // hold that arrives in between would make the batch larger than the one that was approved.
 func (srv *server) preview(ctx context.Context, v *listView) {
-	if v.Choices == nil {
+	if v.Choices == nil && !v.leavesRows {
 		return
 	}
 	v.Uncounted = true

@@ -43,7 +43,7 @@ func TestCloseDuplicatesInBulk(t *testing.T) {
 	w, _ := losing(t)
 	require.NoError(t, holds.Duplicate(t.Context(), w.Log(), "twice"))
 
-	_, page := ask(t, w, "/list", nil)
+	_, page := ask(t, w, "/list?reason=duplicate_effect", nil)
 	require.Contains(t, page, "Close the hold")
 	require.NotContains(t, page, `value="reject"`)
 
@@ -61,7 +61,7 @@ func TestAdviceAfterClosingDuplicates(t *testing.T) {
 	}
 	const advice = "If the duplicate turns out to be still in effect"
 
-	_, page := ask(t, w, "/list", nil)
+	_, page := ask(t, w, "/list?reason=duplicate_effect", nil)
 	require.Contains(t, page, advice)
 	ask(t, w, "/decide", formOf(page, "decision", "confirm", "scope", "all", "count", "4"))
 

@@ -2,6 +2,7 @@ package webui
 
 import (
 	"cmp"
+	"context"
 	"maps"
 	"net/http"
 	"slices"
@@ -12,6 +13,7 @@ import (
 	"github.com/intentlog/intentlog/internal/explain"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/ids"
+	"github.com/intentlog/intentlog/store"
 )
 
 const (
@@ -111,8 +113,10 @@ func (f form) isStale(t *explain.Timeline) bool {
 }
 
 // hasSelected reports whether the operator has ticked a row, perhaps before its hold was renewed.
+// A request that was sent again stays ticked after a rejection, because the next step is to cancel it.
 func (f form) hasSelected(row *explain.Timeline) bool {
-	isRenewed := f.Scope != scopeAll && f.selection != nil && f.selection.Lands(row.Subject().ID)
+	id := row.Subject().ID
+	isRenewed := f.Scope != scopeAll && f.selection != nil && (f.selection.Lands(id) || slices.Contains(f.selection.Resent(), id))
 	return isRenewed || slices.Contains(f.Holds, row.Mark())
 }
 
@@ -156,6 +160,9 @@ func (f *form) noteAnswer(answer explain.Answer, err error) {
 	case answer.Result == explain.Saved, answer.Result == explain.Impossible && f.Error != "":
 	case answer.Result == explain.Yours:
 		*f = form{Job: f.Job, Notice: text}
+	case answer.Resent:
+		f.Error = ""
+		f.refuse(http.StatusConflict, "decision", text+" To cancel, choose “Stop it”.")
 	default:
 		f.Error = ""
 		f.refuse(http.StatusConflict, "decision", text+" Review the job.")
@@ -189,9 +196,16 @@ func (f *form) validateScope() {
 }
 
 // checkSelection reports whether to apply a list's decision. If not, the form says why.
-func (f *form) checkSelection(s *explain.Selection) bool {
+func (f *form) checkSelection(ctx context.Context, log store.WorkerStore, s *explain.Selection) bool {
 	f.selection = s
-	isApproved := s.Approve(f.expected() - s.Impossible - s.WasStopped) // The form has counted those too.
+	counted := s.Impossible + s.WasStopped // The form has counted those too.
+	if f.Scope != scopeAll {
+		counted += s.Contradictory
+	}
+	isApproved := s.Approve(f.expected() - counted)
+	if !isApproved && f.Decision != explain.CheckNow {
+		s.NameEnded(ctx, log)
+	}
 
 	switch news := strings.Join(s.News(), " "); {
 	case f.Decision == explain.CheckNow: // A check is harmless.

@@ -105,10 +105,7 @@ func newJobView(fr frame, t *explain.Timeline, f form, hide bool) *jobView {
 		v.Choices = c.Choices()
 		v.Heading = c.Service + " has not done this yet"
 		if c.MayHaveArrived {
-			v.Heading = "Did " + c.Service + " do this?"
-		}
-		if c.NoReject != "" {
-			v.Heading = "Did " + c.Service + " do this twice?"
+			v.Heading = explain.Question(c.Reason, c.Service)
 		}
 	}
 	v.Title = cmp.Or(v.Heading, v.Title)

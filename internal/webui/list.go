@@ -10,7 +10,6 @@ import (
 
 	"github.com/intentlog/intentlog/internal/explain"
 	"github.com/intentlog/intentlog/internal/history"
-	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
 )
 
@@ -76,7 +75,10 @@ type listView struct {
 	Mix      explain.Mix // of all holds if Progress is set, and otherwise of Rows
 	Choices  []explain.Choice
 	CanCheck bool
-	InDoubt  bool // a row on this page may have reached its service
+	InDoubt  bool   // a row on this page may have reached its service
+	Question string // that Choices answer
+
+	leavesRows bool // the form doesn't apply to a contradiction on this page
 
 	Batch     *explain.Selection // the dry run for the whole list; nil if there is none
 	Uncounted bool               // the form needs one before it can apply to the whole list
@@ -144,6 +146,11 @@ func (v *listView) offerChoices(timelines []*explain.Timeline, rows []row) {
 	risks := map[string][]explain.Risk{v.Form.Decision: v.Form.Risks}
 	for i, t := range timelines {
 		v.Until = max(v.Until, t.Now.UnixMilli(), t.Job.LastMS) // The clock may have been set back.
+		if v.query.Leaves(t.Subject()) {
+			v.leavesRows = v.User != ""
+			continue
+		}
+
 		c := explain.CaseOf(t)
 		isCancelable := t.CanCancel()
 		if !c.Allows(history.Confirm) && !isCancelable {
@@ -174,10 +181,15 @@ func (v *listView) offerChoices(timelines []*explain.Timeline, rows []row) {
 	if v.Group != nil {
 		service = v.Group.Name()
 	}
+	v.Question = "What do you want to do?"
+	if v.InDoubt {
+		v.Question = "What happened?"
+	}
 	switch {
 	case sample == nil:
-	case v.Group != nil && (v.Group.Reason == receipt.ReasonContradicted || v.Group.Reason == receipt.ReasonDuplicateEffect):
-		v.Choices = sample.Choices() // Contradictions have their own choices.
+	case history.IsContradiction(sample.Reason): // Then the filter names that reason.
+		v.Question = explain.Question(sample.Reason, service)
+		v.Choices = explain.ContradictionChoices(sample.Reason, service)
 	default:
 		v.Choices = explain.Choices(service, v.InDoubt, canRetry)
 	}

@@ -501,16 +501,17 @@ func TestDecideListAfterRestore(t *testing.T) {
 }
 
 // Workers renew the holds while the operator types. That matters only if a request may have
-// arrived, and another one could take effect twice.
+// arrived, and it could be a second effect, or the one that a rejection denies.
 func TestDecideListDuringOutage(t *testing.T) {
 	for _, c := range []struct {
-		target string
-		result error
-		want   string
+		target, decision string
+		result           error
+		want             string
 	}{
-		{"bank", receipt.ErrUnprocessed, "1 decision saved</h1>"},
-		{"cards", io.ErrUnexpectedEOF, "1 decision saved</h1>"},
-		{"post", io.ErrUnexpectedEOF, "0 are unchanged"},
+		{"bank", "reject", receipt.ErrUnprocessed, "1 decision saved</h1>"},
+		{"cards", "confirm", io.ErrUnexpectedEOF, "1 decision saved</h1>"},
+		{"cards", "reject", io.ErrUnexpectedEOF, "0 are unchanged"},
+		{"post", "confirm", io.ErrUnexpectedEOF, "0 are unchanged"},
 	} {
 		withBank(t, func(t *testing.T, b *bank) {
 			b.result = c.result
@@ -521,7 +522,7 @@ func TestDecideListDuringOutage(t *testing.T) {
 			b.work("j")
 			require.Equal(t, 2, b.payments)
 
-			_, page = b.ask("/decide", formOf(page, "scope", "all", "decision", "reject"))
+			_, page = b.ask("/decide", formOf(page, "scope", "all", "decision", c.decision))
 			require.Contains(t, page, c.want, c.target)
 		})
 	}

@@ -17,6 +17,7 @@ var templateFuncs = template.FuncMap{
 	"number":   explain.Number,
 	"age":      func(t time.Time) string { return explain.Age(time.Since(t)) },
 	"class":    func(s explain.State) string { return strings.ReplaceAll(strings.ToLower(string(s)), " ", "-") },
+	"plain":    explain.Plain,
 	"menu":     menu,
 	"failures": explain.FailureWords,
 	"states":   explain.States,
