@@ -84,6 +84,7 @@ func TestCancelLeavesNewerRequests(t *testing.T) {
 
 		out := m.run(t.Context(), exitFailure, "cancel --target mail"+goAhead(dryRun))
 		require.Contains(t, out, "90 requests canceled, 10 skipped.\n10 requests have ended, or may have reached the service")
+		require.Contains(t, out, "Affected: "+strings.Join(news[:10], "/mail, ")+"/mail.")
 		require.Contains(t, m.run(t.Context(), exitOK, "cancel --target mail"), "10 requests, such as invoice-0/mail.")
 	})
 }

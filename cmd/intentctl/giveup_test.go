@@ -64,3 +64,23 @@ func TestTraceHidesWhatCodeReturned(t *testing.T) {
 		require.NotContains(t, f.run(ctx, exitOK, command+" --hide"), secret)
 	}
 }
+
+// The job's payments are done, but a search for given-up jobs is not about those.
+func TestGivenUpJobsAreCountedAsLabeled(t *testing.T) {
+	eachOffice(t, func(t *testing.T, o office) {
+		err := o.Job(t.Context(), "order", func(ctx context.Context, j *worker.Job) error {
+			_, first := j.Do(ctx, "pay", intent.POST("bank", "/", nil))
+			_, second := j.Do(ctx, "fee", intent.POST("bank", "/", nil))
+			require.NoError(t, errors.Join(first, second))
+			return worker.GiveUp(errors.New("out of stock"))
+		})
+		require.ErrorIs(t, err, intentlog.ErrGivenUp)
+
+		for _, text := range []string{o.say(exitOK, "find --state given-up"), newTab(t, o.Log(), "ada").get("/find?state=given+up")} {
+			require.Regexp(t, `(?s)Given up.*1 given up\.`, text)
+			require.Contains(t, text, "1 job found")
+		}
+		require.Equal(t, []string{"order Given up"}, o.export("job state action", "find", "--state", "given-up"))
+		require.ElementsMatch(t, []string{"Done pay", "Done fee"}, o.export("state action", "find", "--job", "order"))
+	})
+}

@@ -117,7 +117,7 @@ func addName(t *tool, s *explain.Selection, arg string, name explain.Name, verbo
 
 // stopAdvice says how to reject an action that workers keep retrying.
 func stopAdvice(action string) string {
-	return "stop the retries with intentctl cancel " + action + ", look at the service again, and then use intentctl confirm or reject " + action
+	return "stop the retries with intentctl cancel " + action + ", look at the service again, and then confirm or reject " + action
 }
 
 // stopBatchAdvice is like stopAdvice, for many requests. A filter for holds can select more when it

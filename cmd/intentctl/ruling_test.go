@@ -4,14 +4,9 @@ import (
 	"bytes"
 	"context"
 	"fmt"
-	"html"
 	"io"
 	"math/rand/v2"
-	"net/http"
-	"net/http/httptest"
-	"net/url"
 	"regexp"
-	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -24,7 +19,6 @@ import (
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/test/testenv"
-	"github.com/intentlog/intentlog/internal/webui"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/worker"
@@ -53,7 +47,7 @@ func TestDecisionsAtRandom(t *testing.T) {
 			})
 		})
 	}
-	for _, answer := range []string{"saved", "yours", "theirs", "changed", "saved after a renewal"} {
+	for _, answer := range []string{"saved", "yours", "theirs", "changed", "saved after a renewal", "saved under a key", "refused under a key"} {
 		require.Positive(t, seen[answer], "no seed has led to the answer %q", answer)
 	}
 }
@@ -180,37 +174,18 @@ func (d *desk) prepareCommand(job, by, verdict string) func() string {
 	}
 }
 
-var hiddenInput = regexp.MustCompile(`<input type="(hidden|checkbox)" name="(\w+)" value="([^"]*)"`)
-
 func (d *desk) prepareForm(job, by, verdict string) func() string {
-	console := webui.Handler(d.Store, nil, webui.Options{User: func(*http.Request) string { return by }})
-	ask := func(method, path string, form url.Values) *httptest.ResponseRecorder {
-		r := httptest.NewRequestWithContext(d.t.Context(), method, path, strings.NewReader(form.Encode()))
-		r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
-		w := httptest.NewRecorder()
-		console.ServeHTTP(w, r)
-		return w
-	}
-
-	form := url.Values{"decision": {verdict}, "why": {"asked"}}
+	var scope string
 	path := "/job?id=" + job
 	if job == "" {
 		path = "/list"
-		form.Set("scope", []string{"all", "selected"}[d.random.IntN(2)])
+		scope = []string{"all", "selected"}[d.random.IntN(2)]
 	}
-	for _, input := range hiddenInput.FindAllStringSubmatch(ask("GET", path, nil).Body.String(), -1) {
-		if value := html.UnescapeString(input[3]); !slices.Contains(form[input[2]], value) {
-			form.Add(input[2], value)
-		}
-	}
-	form.Set("count", form.Get("shown"))
 
+	console := newTab(d.t, d.Store, by)
+	form := fill(console.get(path), verdict, scope)
 	return func() string {
-		w := ask("POST", "/decide", form)
-		if w.Code == http.StatusSeeOther {
-			w = ask("GET", "/"+w.Header().Get("Location"), nil)
-		}
-		return strings.Replace(w.Body.String(), "Your decision was saved.", "1 decision saved", 1)
+		return strings.Replace(console.save(form), "Your decision was saved.", "1 decision saved", 1)
 	}
 }
 
@@ -225,13 +200,20 @@ func (d *desk) submit(p draft) {
 	since := map[string]int{}
 	isUnchanged := map[string]bool{}
 	for action, saw := range p.saw {
-		switch now := before[action]; {
+		now := before[action]
+		isResent := now.arrived > saw.arrived
+		isOneEffect := saw.arrived > 0 && strings.HasPrefix(action, "keys")
+		switch {
 		case len(now.decisions) > len(saw.decisions) && now.decisions[len(saw.decisions)] == p.decision:
 			since["yours"]++
 		case len(now.decisions) > len(saw.decisions):
 			since["theirs"]++
-		case now.hold == "", now.arrived > saw.arrived && (saw.arrived == 0 || !strings.HasPrefix(action, "keys")):
+		case now.hold == "", isResent && !isOneEffect:
 			since["changed"]++
+		case isResent && strings.HasSuffix(p.decision, " reject"): // The one effect may be that of the retry.
+			since["changed"]++
+			d.answers["refused under a key"]++
+			require.Contains(t, answer, "Cancel first")
 		default:
 			isUnchanged[action] = true
 		}
@@ -246,6 +228,9 @@ func (d *desk) submit(p draft) {
 			d.answers["saved"]++
 			if before[action].hold != p.saw[action].hold {
 				d.answers["saved after a renewal"]++
+			}
+			if before[action].arrived > p.saw[action].arrived {
+				d.answers["saved under a key"]++
 			}
 		}
 	}

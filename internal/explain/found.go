@@ -170,6 +170,9 @@ func (f *Found) Counts() string {
 func (f *Found) Summary() string {
 	s := f.search
 	text := Requests(f.Matches)
+	if s.findsJobs() {
+		text = Jobs(f.Matches)
+	}
 	if !s.Decided.IsZero() {
 		text = Count(f.Matches, "decision", "decisions")
 	}

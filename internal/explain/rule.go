@@ -192,7 +192,7 @@ func (t *Timeline) changeSince(then *Timeline, action string, r Ruling) string {
 		return "the service has reported something new"
 	case a.CurrentHold() == nil && a.Status != history.Requested && a.Status != old.Status:
 		return "it is now " + strings.ToLower(string(StateOf(a)))
-	case !r.needsHold() || a.Sent == old.Sent:
+	case !r.needsHold() || a.Sent <= old.Sent:
 	case r.Verdict == history.Reject: // A key rules out a second effect, but a rejection says that there was none.
 		return sentAgain
 	case old.Sent == 0 || !t.isOneEffect(a):

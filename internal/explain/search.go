@@ -183,7 +183,7 @@ func (s Search) hits(t *Timeline, findings map[string]finding) (hits []hit) {
 				hits = append(hits, h)
 			}
 		}
-		return hits
+		return s.perJob(hits)
 	}
 
 	for _, d := range t.decided {

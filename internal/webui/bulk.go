@@ -2,7 +2,6 @@ package webui
 
 import (
 	"context"
-	"errors"
 	"iter"
 	"net/http"
 	"strings"
@@ -39,7 +38,7 @@ func (srv *server) applyToList(w http.ResponseWriter, r *http.Request, f form) e
 	}
 
 	q, s, err := srv.selectFromList(r, f)
-	if _, isProblem := errors.AsType[*problem](err); isProblem {
+	if typo, _ := typoIn(err); typo != "" {
 		return err
 	}
 	if err != nil {
@@ -70,7 +69,7 @@ func (srv *server) applyToList(w http.ResponseWriter, r *http.Request, f form) e
 
 // selectFromList selects the requests that a list's form means.
 func (srv *server) selectFromList(r *http.Request, f form) (q explain.Query, s *explain.Selection, err error) {
-	q, _, err = srv.query(r)
+	q, _, err = srv.query(r, listParameters)
 	if err != nil {
 		return q, nil, err
 	}

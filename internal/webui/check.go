@@ -19,14 +19,14 @@ func (srv *server) check(w http.ResponseWriter, r *http.Request, f form) error {
 	f.Decision = explain.CheckNow
 	isList := f.Scope != ""
 	if !isList && srv.worker != nil {
-		f.Notice = srv.checkNotice(srv.recoverNow(r.Context(), f.job()))
+		f.Notice, f.Alert = srv.checkNotice(srv.recoverNow(r.Context(), f.job()))
 		return srv.job(w, r, f.Job, f)
 	}
 
 	// Any other check is left to a worker's schedule.
 	const notRequested = "No check was requested. "
 	if !explain.HasSchedule(srv.log) {
-		f.Notice = notRequested + explain.CheckElsewhere
+		f.Alert = notRequested + explain.CheckElsewhere
 		if isList {
 			return srv.list(w, r, f)
 		}
@@ -40,9 +40,10 @@ func (srv *server) check(w http.ResponseWriter, r *http.Request, f form) error {
 	if err != nil {
 		return err
 	}
-	f.Notice = "A running worker will check it, if it is still on hold. Reload the page in a moment. " + explain.LoopKeepsSchedule + " " + explain.CheckMayFail
 	if tally := s.MakeDue(r.Context(), srv.log, func(int) {}); tally.Saved == 0 {
-		f.Notice = notRequested + strings.Join(tally.Notes(), " ")
+		f.Alert = notRequested + strings.Join(tally.Notes(), " ")
+	} else {
+		f.Notice = "A running worker will check it, if it is still on hold. Reload the page in a moment. " + explain.LoopKeepsSchedule + " " + explain.CheckMayFail
 	}
 	return srv.job(w, r, f.Job, f)
 }
@@ -62,42 +63,42 @@ func (srv *server) recoverNow(ctx context.Context, job string) runner.Result {
 	return last
 }
 
-// checkNotice tells the operator how a check went.
+// checkNotice tells the operator how a check went: with a notice if it has a result, or else an alert.
 //
 // A lookup that settles nothing often leaves the hold as it is, with an old "no record" as its
 // message. An operator who took that for the result of this check could resend a request that has
 // since arrived.
-func (srv *server) checkNotice(result runner.Result) string {
+func (srv *server) checkNotice(result runner.Result) (notice, alert string) {
 	const checked = "Checked just now. The page shows the result."
 	const outdated = " What the page says about the service may be out of date."
 
 	// Only a message can quote a payload.
-	because := func(notice, kind, message string) string {
+	because := func(what, kind, message string) string {
 		if srv.HidePayloads || message == "" {
 			message = kind
 		}
-		return notice + ": " + explain.Line(message, 256) + "." + outdated
+		return what + ": " + explain.Line(message, 256) + "." + outdated
 	}
 
 	switch lookup := result.Lookup; {
 	case errors.Is(result.Err, context.DeadlineExceeded):
-		return "This check didn't finish in time." + outdated
+		return "", "This check didn't finish in time." + outdated
 	case result.Err != nil:
-		return because("This check failed", "the worker could not finish it", result.Err.Error())
+		return "", because("This check failed", "the worker could not finish it", result.Err.Error())
 	case !result.Status.Open():
-		return checked
+		return checked, ""
 	case result.NoTarget != nil:
-		return because("This check failed", "this program's target is missing, or can't handle the request", decide.ErrorText(result.NoTarget, ""))
+		return "", because("This check failed", "this program's target is missing, or can't handle the request", decide.ErrorText(result.NoTarget, ""))
 	case lookup == nil && result.Decision != decide.Send:
-		return "The service was not asked. Either the worker is holding requests back, or its contract has no Lookup." + outdated
+		return "", "The service was not asked. Either the worker is holding requests back, or its contract has no Lookup." + outdated
 	case lookup.Failed() && lookup.Reason != receipt.ReasonUnclearRefusal: // That reason is an answer.
-		return because("This check failed", kindOf(lookup), lookup.Message())
+		return "", because("This check failed", kindOf(lookup), lookup.Message())
 	case lookup.Is(decide.Unknown) || lookup.MayBeBlind():
-		return because("This check could not tell what happened", kindOf(lookup), lookup.Message())
+		return "", because("This check could not tell what happened", kindOf(lookup), lookup.Message())
 	case lookup.Is(decide.InFlight):
-		return "Checked just now. The service is still processing the request."
+		return "Checked just now. The service is still processing the request.", ""
 	}
-	return checked
+	return checked, ""
 }
 
 // kindOf describes a lookup that has no answer, without quoting the service.

@@ -88,9 +88,10 @@ func (r *review) open(targets intentlog.Targets) *worker.Worker {
 func (r *review) check(w *worker.Worker, hidePayloads bool) (notice, page string) {
 	_, page = askWith(r.t, w, webui.Options{HidePayloads: hidePayloads}, "/check", url.Values{"id": {"order"}})
 	page = html.UnescapeString(page)
-	found := regexp.MustCompile(`<p class="notice" role="status">(.*)</p>`).FindStringSubmatch(page)
+	found := regexp.MustCompile(`<p class="notice[^"]*" role="(status|alert)">(.*)</p>`).FindStringSubmatch(page)
 	require.NotNil(r.t, found, page)
-	return found[1], page
+	require.Equal(r.t, strings.HasPrefix(found[2], "Checked just now."), found[1] == "status", "only a result may look like one")
+	return found[2], page
 }
 
 // The page keeps its old "no record", which an operator must not take for the result of this check.

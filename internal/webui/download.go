@@ -9,7 +9,7 @@ import (
 )
 
 func (srv *server) export(w http.ResponseWriter, r *http.Request) error {
-	q, _, err := srv.query(r)
+	q, _, err := srv.query(r, exportParameters)
 	if err != nil {
 		return err
 	}

@@ -1,6 +1,7 @@
 package webui
 
 import (
+	"cmp"
 	"iter"
 	"maps"
 	"net/http"
@@ -45,26 +46,36 @@ func (v *findView) search() (explain.Search, error) {
 	case (state == explain.Expired || state == explain.Canceled) && (s.State == "" || s.State == state):
 		s.State = state
 	default:
-		return s, badAddress("The parameter where must be open, or else expired or canceled without another state.")
+		return s, filterError("the parameter where must be open, or else expired or canceled without another state")
 	}
 	return s, nil
+}
+
+// findFailed shows the form again if the error is a mistake in it, and otherwise returns the error.
+func (srv *server) findFailed(w http.ResponseWriter, r *http.Request, v *findView, err error) error {
+	typo, status := typoIn(err)
+	if typo == "" {
+		return err
+	}
+
+	state, _ := explain.ParseState(v.State)
+	v.State = strings.ToLower(string(state))
+	v.Error = typo
+	srv.show(w, r, status, "find", v)
+	return nil
 }
 
 // find searches the log. It shows its progress and the first results while it runs.
 func (srv *server) find(w http.ResponseWriter, r *http.Request) error {
 	ctx := r.Context()
-	if err := checkNone(r, "list", "reason", "failure", "auto", "older", "before", "from"); err != nil {
-		return err
-	}
-
 	text := func(name string) string { return explain.Trim(r.FormValue(name)) }
 	v := &findView{frame: srv.frame(r, "find", "Find"), Where: text("where"), Filters: explain.Filters{
 		Text: text("text"), Target: text("target"), Job: text("job"), Action: text("action"), State: text("state"),
 		Since: text("since"), Until: text("until"), Decided: text("decided"),
 	}}
 	s, err := v.search()
-	if err != nil {
-		return err
+	if err := cmp.Or(checkParameters(r, findParameters), err); err != nil {
+		return srv.findFailed(w, r, v, err)
 	}
 
 	isExport := r.FormValue("as") != ""
@@ -80,7 +91,7 @@ func (srv *server) find(w http.ResponseWriter, r *http.Request) error {
 	s.Hide = srv.HidePayloads
 	s, err = s.Complete(ctx, srv.log)
 	if err != nil {
-		return err
+		return srv.findFailed(w, r, v, err)
 	}
 	if isExport {
 		return srv.download(w, r, strings.ToLower(v.Title), s.Each)

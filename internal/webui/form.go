@@ -43,6 +43,7 @@ type form struct {
 	Mix          explain.Mix        // failures of the holds that a bulk decision would apply to
 	Later        explain.Later      // what is sent after a bulk decision, if the page hadn't said so
 	Notice       string             // result of a check, or of a repeated decision
+	Alert        string             // why a check has no result
 	status       int                // HTTP status of the response; zero means 200
 	outdated     bool               // the list's requests were found to have changed
 	selection    *explain.Selection // nil if none was made

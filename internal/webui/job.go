@@ -34,6 +34,9 @@ func (srv *server) job(w http.ResponseWriter, r *http.Request, id string, f form
 
 	v := newJobView(srv.frame(r, "", "Job "+explain.Plain(t.ID)), page, f, srv.HidePayloads)
 	v.Summary = strings.TrimSpace(v.Summary + " " + explain.PauseNote(r.Context(), srv.log, t))
+	if srv.worker == nil && !explain.HasSchedule(srv.log) {
+		v.NoCheck = explain.CheckElsewhere
+	}
 	if page != t {
 		v.ID = id
 	}
@@ -77,6 +80,7 @@ type jobView struct {
 	Heading string // defaults to the job's ID
 	Summary string
 	Case    *explain.Case // nil unless a decision about a hold is possible
+	NoCheck string        // why this console can't check the hold; empty if it can
 	Request *requestView
 	Steps   []stepView
 	Choices []explain.Choice
@@ -94,6 +98,7 @@ type stepView struct {
 func newJobView(fr frame, t *explain.Timeline, f form, hide bool) *jobView {
 	v := &jobView{frame: fr, Row: explain.RowOf(t, hide), ID: t.ID, Seen: t.Job.Last, Subject: explain.Plain(t.Name()), State: t.JobState(), Summary: t.Summary(), Form: f}
 	v.Notice = f.Notice
+	v.Alert = f.Alert
 
 	switch c := explain.CaseOf(t); {
 	case c == nil:
@@ -119,7 +124,7 @@ func newJobView(fr frame, t *explain.Timeline, f form, hide bool) *jobView {
 	case f.Error == "":
 	case !v.stillOffers(f, t):
 		v.Form = form{}
-		v.Notice = f.Error + " You had typed: “" + explain.Lines(f.Why) + "”"
+		v.Alert = f.Error + " You had typed: “" + explain.Lines(f.Why) + "”"
 	case v.Case != nil && f.isStale(t):
 		v.Form.Decision = "" // It was chosen for another hold.
 	}

@@ -17,13 +17,20 @@ import (
 // input to redisplay after an error.
 func (srv *server) list(w http.ResponseWriter, r *http.Request, f form) error {
 	ctx := r.Context()
-	q, o, err := srv.query(r)
+	q, o, err := srv.query(r, listParameters)
+	if typo, status := typoIn(err); typo != "" && r.Method == http.MethodGet {
+		srv.show(w, r, status, "list", srv.mistypedList(r, typo))
+		return nil
+	}
 	if err != nil {
 		return err
 	}
 
 	v := newListView(srv.frame(r, "overview", ""), r, q, o, f)
 	v.HidePayloads = srv.HidePayloads
+	if !explain.HasSchedule(srv.log) {
+		v.NoCheck = explain.CheckElsewhere
+	}
 	byAmount := r.FormValue("order") == "amount" && !srv.HidePayloads
 	if !q.ReadsAll(byAmount) {
 		listing, err := q.List(ctx, srv.log, o, pageRows, false, func(int) {})
@@ -51,6 +58,16 @@ func (srv *server) list(w http.ResponseWriter, r *http.Request, f form) error {
 	return nil
 }
 
+// mistypedList returns the page that shows a filter again as it was typed, with its mistake.
+func (srv *server) mistypedList(r *http.Request, typo string) *listView {
+	v := &listView{frame: srv.frame(r, "overview", "Check the filter"), Query: r.URL.Query(), Reasons: explain.HoldReasons(), HidePayloads: srv.HidePayloads, Typo: typo}
+
+	// The form has no field in which a wrong state could be corrected.
+	q, err := explain.Query{State: v.Query.Get("state")}.Clean()
+	v.OfHolds = err != nil || q.SelectsHolds()
+	return v
+}
+
 type listView struct {
 	frame
 	Query             url.Values // the current filter
@@ -58,6 +75,7 @@ type listView struct {
 	Indexed, Held     int        // jobs of the groups, and held jobs in the whole log
 	Services, Reasons []string   // for the filter
 	OfHolds           bool
+	Typo              string // the mistake in the filter; if set, the page has only that filter
 	HidePayloads      bool
 	Form              form
 	query             explain.Query
@@ -75,6 +93,7 @@ type listView struct {
 	Mix      explain.Mix // of all holds if Progress is set, and otherwise of Rows
 	Choices  []explain.Choice
 	CanCheck bool
+	NoCheck  string // why this console can't check a list; empty if it can
 	InDoubt  bool   // a row on this page may have reached its service
 	Question string // that Choices answer
 
@@ -90,6 +109,7 @@ func newListView(fr frame, r *http.Request, q explain.Query, o *explain.Overview
 		Services: o.Services(), Reasons: explain.HoldReasons(), OfHolds: q.SelectsHolds(), Form: f, query: q, groups: o.Groups(q),
 	}
 	v.Notice = f.Notice
+	v.Alert = f.Alert
 	for _, name := range []string{"since", "older", "order"} {
 		if value := r.FormValue(name); value != "" {
 			v.Query.Set(name, value)
@@ -213,6 +233,10 @@ func (v *listView) LaterShown() string {
 	}
 	return strings.TrimSpace(v.Form.Later.Names.Seen() + " " + v.Batch.Later.Names.Seen())
 }
+
+// LeavesOut reports whether the form leaves out contradictions. Mix counts those too, so the form then
+// warns of different failures only once it is submitted.
+func (v *listView) LeavesOut() bool { return v.Batch != nil && v.Batch.Contradictory > 0 }
 
 // MixIsPartial reports whether the list has rows that Mix doesn't count.
 func (v *listView) MixIsPartial() bool { return v.Progress == nil && len(v.Rows) < v.Count }

@@ -1,8 +1,12 @@
 package webui
 
 import (
+	"errors"
+	"fmt"
+	"maps"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -10,8 +14,11 @@ import (
 	"github.com/intentlog/intentlog/internal/explain"
 )
 
-// query parses the filter of a list, and counts the open jobs.
-func (srv *server) query(r *http.Request) (explain.Query, *explain.Overview, error) {
+// query parses the filter of a list, and counts the open jobs. known has the page's parameters.
+func (srv *server) query(r *http.Request, known []string) (explain.Query, *explain.Overview, error) {
+	if err := checkParameters(r, known); err != nil {
+		return explain.Query{}, nil, err
+	}
 	q, err := queryOf(r)
 	if err != nil {
 		return q, nil, err
@@ -28,17 +35,52 @@ func (srv *server) query(r *http.Request) (explain.Query, *explain.Overview, err
 	return q, o, err
 }
 
-// badFilter returns the problem for the mistakes in a filter.
-func badFilter(err error) error {
-	return badAddress(explain.Plain(strings.ReplaceAll(err.Error(), "\n", "; ")))
+// filterError is a mistake in a filter. A page that has the filter's form shows it there.
+type filterError string
+
+func (e filterError) Error() string { return string(e) }
+
+// badFilter returns the error for the mistakes in a filter.
+func badFilter(err error) error { return filterError(strings.ReplaceAll(err.Error(), "\n", "; ")) }
+
+// typoIn returns a message and a status if an error is a mistake in a filter, and otherwise "".
+func typoIn(err error) (text string, status int) {
+	if _, isInvalid := errors.AsType[filterError](err); isInvalid {
+		status = http.StatusBadRequest
+	} else if explain.IsMisspelled(err) {
+		status = http.StatusNotFound
+	} else {
+		return "", 0
+	}
+	return "The filter has a mistake: " + explain.Line(err.Error(), 1000) + ".", status
 }
 
-// checkNone returns an error if the URL has one of the parameters, which only another page knows.
-// The result would otherwise look filtered.
-func checkNone(r *http.Request, page string, names ...string) error {
-	for _, name := range names {
-		if r.URL.Query().Get(name) != "" {
-			return badAddress("The parameter " + name + " only works with " + page + ".")
+// The parameters of the pages that have a filter.
+var (
+	filterParameters = []string{"state", "target", "reason", "failure", "auto", "job", "action", "since", "older", "from", "before", "order"}
+	listParameters   = append(slices.Clip(filterParameters), "after")
+	exportParameters = append(slices.Clip(filterParameters), "as")
+	findParameters   = []string{"text", "target", "job", "action", "state", "since", "until", "where", "decided", "as"}
+)
+
+// checkParameters returns an error unless the page will use all of its URL. The result would
+// otherwise look filtered.
+func checkParameters(r *http.Request, known []string) error {
+	values, err := url.ParseQuery(r.URL.RawQuery)
+	if err != nil {
+		return filterError("the address can't be read: " + err.Error())
+	}
+
+	for _, name := range slices.Sorted(maps.Keys(values)) {
+		switch value := values.Get(name); {
+		case !slices.Contains(known, name):
+			return filterError(fmt.Sprintf("unknown parameter %.40q: this page has %s", name, strings.Join(known, ", ")))
+		case len(values[name]) > 1:
+			return filterError("the parameter " + name + " takes one value")
+		case name == "order" && value != "" && value != "amount":
+			return filterError("the parameter order must be amount, or empty")
+		case name == "as" && value != "" && value != "csv" && value != "json":
+			return filterError("the parameter as must be csv or json")
 		}
 	}
 	return nil
@@ -46,20 +88,16 @@ func checkNone(r *http.Request, page string, names ...string) error {
 
 // queryOf parses a query from the URL or a form.
 func queryOf(r *http.Request) (q explain.Query, err error) {
-	if err := checkNone(r, "find", "text", "until", "decided", "where"); err != nil {
-		return q, err
-	}
-
 	text := func(name string) string { return explain.Trim(r.FormValue(name)) }
 	q = explain.Query{State: text("state"), Target: text("target"), Reason: text("reason"), Failure: text("failure"), Job: text("job"), Action: text("action")}
 	if auto, err := strconv.ParseBool(text("auto")); err == nil {
 		q.Auto = &auto
 	} else if text("auto") != "" {
-		return q, badAddress("The parameter auto must be true or false.")
+		return q, filterError("the parameter auto must be true or false")
 	}
 	q, err = q.Clean()
 	if err != nil {
-		return q, badAddress(err.Error())
+		return q, badFilter(err)
 	}
 
 	// A rendered page turns "since" and "older" into fixed times, "from" and "before", so that its
@@ -79,13 +117,13 @@ func queryOf(r *http.Request) (q explain.Query, err error) {
 		if ms, err := strconv.ParseInt(text(name), 10, 64); err == nil {
 			*at = time.UnixMilli(ms)
 		} else if text(name) != "" {
-			return q, badAddress("The parameter " + name + " is invalid. Check that the address is complete.")
+			return q, filterError("the parameter " + name + " is invalid: check that the address is complete")
 		}
 	}
 
 	q.After, err = explain.ParseCursor(text("after"))
 	if err != nil {
-		return q, badAddress("The parameter after is invalid. Check that the address is complete.")
+		return q, filterError("the parameter after is invalid: check that the address is complete")
 	}
 	return q, nil
 }

@@ -543,9 +543,9 @@ func TestDecideListAfterNewDoubt(t *testing.T) {
 		}
 		require.Equal(t, 3, b.payments)
 
-		_, page = b.ask("/decide", formOf(page, "scope", "all", "decision", "reject"))
+		_, page = b.ask("/decide", formOf(page, "scope", "all", "decision", "confirm"))
 		require.Contains(t, page, "0 are unchanged")
-		_, page = b.ask("/decide", formOf(page, "scope", "all", "decision", "reject"))
+		_, page = b.ask("/decide", formOf(page, "scope", "all", "decision", "confirm"))
 		require.Contains(t, page, "1 decision saved</h1>")
 	})
 }

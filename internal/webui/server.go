@@ -90,16 +90,14 @@ func (srv *server) showingErrors(serve func(http.ResponseWriter, *http.Request) 
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		err := serve(w, r)
 		shown, isProblem := errors.AsType[*problem](err)
-		switch {
+		switch typo, status := typoIn(err); {
 		case err == nil:
 			return
 		case isProblem:
 		case errors.Is(err, explain.ErrNoJob):
 			shown = &problem{http.StatusNotFound, "Job not found", "This page needs the complete job ID. Use “Find” to search for part of one. A job that ended long ago may have been deleted."}
-		case errors.Is(err, explain.ErrUnknownTarget):
-			shown = &problem{http.StatusNotFound, "Target not found", explain.Plain(err.Error())}
-		case errors.Is(err, explain.ErrUnknownAction):
-			shown = &problem{http.StatusNotFound, "Action not found", explain.Plain(err.Error())}
+		case typo != "":
+			shown = &problem{status, "This address is invalid", typo}
 		default:
 			srv.Logger.WarnContext(r.Context(), "log unavailable", "error", err)
 			shown = unreadableLog(r, err)
@@ -161,8 +159,4 @@ func unreadableLog(r *http.Request, err error) *problem {
 		text = "Your decision may have been saved. Reload this page to find out, which is safe. The error was: " + text
 	}
 	return &problem{http.StatusServiceUnavailable, "The log cannot be read now", text}
-}
-
-func badAddress(text string) error {
-	return &problem{http.StatusBadRequest, "This address is invalid", text}
 }

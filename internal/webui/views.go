@@ -42,7 +42,10 @@ func menu(current string, valuesAndLabels ...string) (options []option) {
 
 // frame holds the data that all pages share.
 type frame struct {
-	Name, Version, At, Title, User, Notice string
+	Name, Version, At, Title, User string
+
+	Notice string // says that something was done
+	Alert  string // says that something wasn't
 
 	Now time.Time
 }
