@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"context"
 	"encoding/csv"
 	"fmt"
 	"mime/multipart"
@@ -9,12 +10,17 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
+	"github.com/intentlog/intentlog/internal/explain"
+	"github.com/intentlog/intentlog/internal/test/holds"
+	"github.com/intentlog/intentlog/store"
+	"github.com/intentlog/intentlog/store/memstore"
 	"github.com/intentlog/intentlog/worker/console"
 )
 
@@ -139,5 +145,27 @@ func TestErasedRequestSaysSo(t *testing.T) {
 		e.ctl(exitOK, "erase", "paid", "--yes")
 		require.Contains(t, e.ctl(exitOK, "find", "paid"), "· erased")
 		require.Contains(t, e.ctl(exitOK, "find", "paid", "--json"), `"request":"(erased)"`)
+	})
+}
+
+// slowScan takes an hour for each job.
+type slowScan struct{ store.WorkerStore }
+
+func (s slowScan) Scan(ctx context.Context, all bool, fn func(store.History) error) error {
+	return s.WorkerStore.Scan(ctx, all, func(h store.History) error {
+		time.Sleep(time.Hour)
+		return fn(h)
+	})
+}
+
+func TestSearchOutOfTimeFails(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		log := memstore.New(nil)
+		require.NoError(t, holds.Fill(t.Context(), log, 5))
+
+		var out bytes.Buffer
+		f := &finder{tool: &tool{stdout: &out, stderr: &out}}
+		require.ErrorContains(t, f.print(t.Context(), slowScan{log}, explain.Search{Text: "nobody"}), "ran out of time")
+		require.Contains(t, out.String(), "The search stopped after 1 job")
 	})
 }
