@@ -100,11 +100,11 @@ GRANT UPDATE (deleted_ms) ON {schema}.log TO {role};
 // Call it when you deploy, as a user who may create tables; workers don't need that privilege. It
 // is safe to call repeatedly, and concurrent calls run one at a time.
 //
-// Appends can be blocked while Migrate waits for a lock, for example on a view that a report is
-// reading. So it waits at most 3 seconds, unless you have set lock_timeout; a 0 in the server's
-// configuration file doesn't count. It then changes nothing, and returns an error that names the
-// lock's holder and wraps a pgconn.PgError with the code 55P03. Call it again later. The wait for a
-// concurrent call has no limit.
+// Appends can be blocked while Migrate waits for a lock, for example for an open transaction that
+// has enqueued an action or read a view. So it waits at most 3 seconds, unless you have set
+// lock_timeout; a 0 in the server's configuration file doesn't count. It then changes nothing, and
+// returns an error that names the lock's holder and wraps a pgconn.PgError with the code 55P03.
+// Call it again later. The wait for a concurrent call has no limit.
 //
 // Each call revokes EXECUTE on the SQL function enqueue from PUBLIC, and fails if it can't. A
 // restore with --no-acl gives PUBLIC that right, so call Migrate afterward, as the owner and with

@@ -11,7 +11,7 @@ import (
 
 // parts are SQL fragments that [expand] substitutes for placeholders such as {now}.
 var parts = map[string]string{
-	// The trigger queue_outcome has the same expression, and skips an event with an older
+	// The function queue_outcome computes the same value, and skips an event with an older
 	// commit_ms.
 	"now": `(date_part('epoch', statement_timestamp()) * 1000)::bigint`,
 

@@ -301,10 +301,11 @@ func TestUpgradePostgres(t *testing.T) {
 	})
 }
 
-// Any lock that would stop a running process conflicts with the locks of this transaction. Only an
-// index needs such a lock, and the administrator has built that beforehand, as its migration says.
-// The view actions is locked while it is replaced, but the library never reads it.
-func TestUpgradePostgresLocksNoTable(t *testing.T) {
+// Any lock that would stop a running process conflicts with the locks of this transaction. Up to
+// migration 8, only an index needs such a lock, and the administrator has built that beforehand, as
+// its migration says. The view actions is locked while it is replaced, but the library never reads
+// it. Migration 9 replaces a trigger, so it has to wait for writers of job_events, and no others.
+func TestUpgradePostgresLocks(t *testing.T) {
 	t.Parallel()
 	url := oldPostgres(t, "commits/2ba59580")
 	index := regexp.MustCompile(`CREATE INDEX (job_events_by [^;]*)`).FindStringSubmatch(pgstore.Migrations("")[5].SQL)
@@ -317,9 +318,17 @@ func TestUpgradePostgresLocksNoTable(t *testing.T) {
 		LOCK intentlog.log, intentlog.job_events, intentlog.open_jobs, intentlog.workers, intentlog.undelivered_outcomes IN ROW EXCLUSIVE MODE`)
 	require.NoError(t, err)
 
-	require.NoError(t, pgstore.Migrate(t.Context(), url+"&lock_timeout=1000", &pgstore.MigrateOptions{Role: "app"}))
+	impatient := url + "&lock_timeout=1000"
+	for _, m := range pgstore.Migrations("")[4:8] {
+		execSQL(t, impatient, m.SQL)
+	}
 	_, err = running.Exec(t.Context(), `SELECT intentlog.enqueue('running', 'b', 'bank', 'POST', '/'); COMMIT`)
 	require.NoError(t, err)
+
+	_, err = running.Exec(t.Context(), `BEGIN; SELECT FROM intentlog.jobs, intentlog.actions;
+		LOCK intentlog.log, intentlog.open_jobs, intentlog.workers, intentlog.undelivered_outcomes IN ROW EXCLUSIVE MODE`)
+	require.NoError(t, err)
+	require.NoError(t, pgstore.Migrate(t.Context(), impatient, &pgstore.MigrateOptions{Role: "app"}))
 
 	var minVersion int
 	require.NoError(t, running.QueryRow(t.Context(), "SELECT min_version FROM intentlog.log").Scan(&minVersion))
