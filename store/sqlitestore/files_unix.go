@@ -19,6 +19,16 @@ func ownerOf(info os.FileInfo) (uid, links int) {
 	return int(st.Uid), int(st.Nlink)
 }
 
+// identifyByLstat is [identify] for any Unix.
+func identifyByLstat(path string) (fileID, error) {
+	info, err := os.Lstat(path)
+	if err != nil {
+		return fileID{}, err
+	}
+	st, _ := info.Sys().(*syscall.Stat_t)
+	return fileID{device: uint64(st.Dev), inode: st.Ino, exists: true}, nil //nolint:unconvert // The type of Dev depends on the system.
+}
+
 // syncDir makes the entries of a directory durable.
 func syncDir(dir string) error {
 	d, err := os.Open(dir)

@@ -5,9 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"reflect"
-	"runtime"
 
 	"github.com/intentlog/intentlog/store"
 )
@@ -15,8 +13,14 @@ import (
 // walSuffixes are the suffixes of SQLite's write-ahead log and of its index in shared memory.
 var walSuffixes = [...]string{"-wal", "-shm"}
 
-// walFiles identifies the files named by walSuffixes. An element is nil if there is no such file.
-type walFiles [len(walSuffixes)]os.FileInfo
+// fileID identifies a file, whatever its name. It is zero if there is no such file.
+type fileID struct {
+	device, inode uint64
+	exists        bool
+}
+
+// walFiles identifies the files named by walSuffixes.
+type walFiles [len(walSuffixes)]fileID
 
 // walWatch detects that the -wal or -shm file was deleted or replaced while SQLite has it open,
 // for example by a script that cleans up "temporary" files. SQLite doesn't notice. It keeps using
@@ -36,26 +40,20 @@ type walWatch struct {
 // check returns an error unless the files that conn is using are still in place. conn must have
 // read from the database.
 func (w *walWatch) check(conn *sql.Conn) error {
-	// Windows doesn't let anyone delete or replace a file that SQLite has open. The check could
-	// only raise false alarms there, because os.SameFile reports false if it can't open the file.
-	if runtime.GOOS == "windows" {
-		return nil
-	}
-
 	id := connID(conn)
 	before, known := w.byConn[id]
 
 	var now walFiles
 	for i, suffix := range walSuffixes {
-		info, err := os.Lstat(w.path + suffix)
+		file, err := identify(w.path + suffix)
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
-		now[i] = info
+		now[i] = file
 
 		// With locking_mode=EXCLUSIVE, there never is a -shm file.
-		deleted := info == nil && w.latest[i] != nil
-		replaced := known && before[i] != nil && !os.SameFile(before[i], info)
+		deleted := !file.exists && w.latest[i].exists
+		replaced := known && before[i].exists && before[i] != file
 		if deleted || replaced {
 			return fmt.Errorf("%w: %s was deleted or replaced while in use: stop every process that has the log open before you start one again",
 				store.ErrLogRegressed, w.path+suffix)
