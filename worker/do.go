@@ -84,7 +84,7 @@ func cloneIntent(in intent.Intent) intent.Intent {
 	return in
 }
 
-// performInBackground performs an action in a goroutine of its own, so that the action can outlive
+// performInBackground performs an action in another goroutine, so that the action can outlive
 // ctx. It waits for the result until ctx ends.
 func (w *Worker) performInBackground(ctx context.Context, run *Job, job, name string, in intent.Intent) (*receipt.Receipt, error) {
 	leave, err := w.enter()
@@ -95,12 +95,12 @@ func (w *Worker) performInBackground(ctx context.Context, run *Job, job, name st
 	want := engine.Request{Name: name, Request: history.Request{Intent: in}}
 	var out engine.Outcome
 	done := make(chan error, 1)
-	go func() {
+	w.goroutines.start(ctx, func() {
 		err := engine.ErrGoexit // the result if user code ends the goroutine, as t.Fatal does
 		defer leave()
 		defer func() { done <- err }()
 		out, err = w.perform(ctx, run, job, want)
-	}()
+	})
 
 	select {
 	case err = <-done:

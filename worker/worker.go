@@ -108,16 +108,17 @@ type Options struct {
 // Worker sends requests, records their outcomes, and recovers them after a crash. Create one with
 // [Open]. Its methods are safe for concurrent use.
 type Worker struct {
-	log       *watchedLog
-	targets   *targets
-	engine    *engine.Engine
-	runner    *runner.Runner
-	heartbeat *engine.Heartbeat
-	tracer    Tracer
-	logger    *slog.Logger
-	bookmark  bookmark
-	limits    *limit.Set
-	lifetime  *lifetime
+	log        *watchedLog
+	targets    *targets
+	engine     *engine.Engine
+	runner     *runner.Runner
+	heartbeat  *engine.Heartbeat
+	tracer     Tracer
+	logger     *slog.Logger
+	bookmark   bookmark
+	limits     *limit.Set
+	lifetime   *lifetime
+	goroutines goroutines // for Do
 
 	tracerPanic sync.Once // logs the first panic of the tracer
 }
@@ -172,6 +173,7 @@ func open(ctx context.Context, log store.WorkerStore, id string, opts *Options) 
 		limits:   limits,
 		lifetime: newLifetime(),
 	}
+	w.goroutines = goroutines{next: make(chan func()), closed: w.lifetime.Open.Done()}
 	me := store.Incarnation{Worker: id, ID: ids.Random()}
 	takeoverAfter := cmp.Or(opts.TakeoverAfter, time.Minute)
 	w.heartbeat = &engine.Heartbeat{
