@@ -13,6 +13,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/intentlog/intentlog/internal/test/pgtest"
+	"github.com/intentlog/intentlog/store/pgstore"
 )
 
 // payload is the body of each call.
@@ -25,12 +26,13 @@ const (
 	oneCaller   workload = "one caller"
 	manyCallers workload = "64 callers"
 	slowService workload = "50 ms service"
+	counted     workload = "one caller, counted" // apart from oneCaller, so that counting doesn't slow that down
 )
 
 // load returns the workload's load. unit is the duration of the shortest measurement.
 func (w workload) load(unit time.Duration) load {
 	switch w {
-	case oneCaller:
+	case oneCaller, counted:
 		return load{Callers: 1, Duration: unit}
 	case manyCallers:
 		return load{Callers: 64, Duration: 2 * unit}
@@ -44,11 +46,13 @@ const (
 	bareHTTP        = "bare HTTP call"
 	twoSyncedWrites = "two synced writes"
 	onSQLite        = "intentlog, SQLite"
+	sendSQLite      = "intentlog, SQLite, Send"
 	outcomeSQLite   = "intentlog, SQLite, OnOutcome"
 	dbosShipped     = "DBOS, SQLite, as shipped"
 	dbosFull        = "DBOS, SQLite, FULL"
 	tableSQLite     = "a table of your own, SQLite"
 	onPostgres      = "intentlog, PostgreSQL"
+	sendPostgres    = "intentlog, PostgreSQL, Send"
 	outcomePostgres = "intentlog, PostgreSQL, OnOutcome"
 	dbosPostgres    = "DBOS, PostgreSQL"
 	tablePostgres   = "a table of your own, PostgreSQL"
@@ -140,7 +144,7 @@ func (c *comparison) compare(systems ...system) error {
 			slices.Reverse(order)
 		}
 
-		for _, w := range []workload{oneCaller, manyCallers, slowService} {
+		for _, w := range []workload{oneCaller, manyCallers, slowService, counted} {
 			for _, s := range order {
 				if !slices.Contains(s.workloads, w) {
 					continue
@@ -178,8 +182,17 @@ func (c *comparison) sqlite(ctx context.Context) error {
 		}
 	}
 
+	costOf := func(through api) func(load) (measurement, error) {
+		return func(l load) (measurement, error) {
+			got, err := count(ctx, newFile(), through, l.Duration)
+			return measurement{Cost: got}, err
+		}
+	}
+
 	return c.compare(
 		system{onSQLite, allWorkloads, ours(false)},
+		system{onSQLite, []workload{counted}, costOf(c.library.do)},
+		system{sendSQLite, []workload{counted}, costOf(c.library.send)},
 		system{dbosFull, allWorkloads, dbos("full")},
 		system{dbosShipped, allWorkloads, dbos("shipped")},
 		system{outcomeSQLite, []workload{manyCallers}, ours(true)},
@@ -227,8 +240,20 @@ func (c *comparison) postgres(ctx context.Context) error {
 
 	table := inNewDatabase(func(url string, l load) (measurement, error) { return c.library.tableOnPostgres(ctx, url, l) })
 
+	costOf := func(through api) func(load) (measurement, error) {
+		return inNewDatabase(func(url string, l load) (measurement, error) {
+			if err := pgstore.Migrate(ctx, url, nil); err != nil {
+				return measurement{}, err
+			}
+			got, err := count(ctx, url, through, l.Duration)
+			return measurement{Cost: got}, err
+		})
+	}
+
 	return c.compare(
 		system{onPostgres, allWorkloads, ours(false)},
+		system{onPostgres, []workload{counted}, costOf(c.library.do)},
+		system{sendPostgres, []workload{counted}, costOf(c.library.send)},
 		system{dbosPostgres, allWorkloads, dbos},
 		system{outcomePostgres, []workload{manyCallers}, ours(true)},
 		system{tablePostgres, []workload{oneCaller, manyCallers}, table},

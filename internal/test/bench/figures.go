@@ -51,8 +51,8 @@ func writeTable(w io.Writer, figures []figure) {
 
 // shown lists the systems in the order in which they are reported.
 var shown = []string{
-	onSQLite, outcomeSQLite, dbosFull, dbosShipped, tableSQLite,
-	onPostgres, outcomePostgres, dbosPostgres, tablePostgres, onFluss, twoSyncedWrites,
+	onSQLite, sendSQLite, outcomeSQLite, dbosFull, dbosShipped, tableSQLite,
+	onPostgres, sendPostgres, outcomePostgres, dbosPostgres, tablePostgres, onFluss, twoSyncedWrites,
 }
 
 // each returns a figure for each system that was measured under a workload.
@@ -131,6 +131,17 @@ func (s measurements) ratios() (all []figure) {
 	return all
 }
 
+// costs returns what one call takes, apart from time.
+func (s measurements) costs() []figure {
+	cpu := s.each("µs of the server's CPU for a call", counted, 0, func(_ string, got measurement) float64 { return got.Cost.ServerCPU })
+	return slices.Concat(
+		s.each("commits (syncs) for a call", counted, 1, func(_ string, got measurement) float64 { return got.Cost.Commits }),
+		s.each("WAL bytes for a call", counted, 0, func(_ string, got measurement) float64 { return got.Cost.WALBytes }),
+		s.each("allocations for a call", counted, 0, func(_ string, got measurement) float64 { return got.Cost.Allocations }),
+		slices.DeleteFunc(cpu, func(f figure) bool { return f.High == 0 }), // not measured
+	)
+}
+
 // figures returns all results.
 func (s measurements) figures() []figure {
 	medians, p99s := s.addedLatency()
@@ -139,5 +150,5 @@ func (s measurements) figures() []figure {
 	delivered := s.each("% of outcomes delivered, 64 callers", manyCallers, 1, func(_ string, got measurement) float64 { return 100 * got.Delivered })
 	delivered = slices.DeleteFunc(delivered, func(f figure) bool { return !hasOnOutcome(f.Of) })
 
-	return slices.Concat(medians, p99s, alone, s.rates(), delivered, s.ratios())
+	return slices.Concat(medians, p99s, alone, s.rates(), delivered, s.ratios(), s.costs())
 }

@@ -116,11 +116,11 @@ func (b *recoveryBench) calls(ctx context.Context, name string, log store.Worker
 	service := load{}.serve()
 	defer service.Close()
 
-	call := func() error {
-		in := intent.POST("service", "/", payload).WithAction(b.library.newJob(), "post")
-		_, err := recovery.Send(ctx, log, in, intentlog.Target{Base: service.URL, Contract: keysForever}, nil)
+	call, end, err := b.library.send(ctx, log, service.URL)
+	if err != nil {
 		return err
 	}
+	defer end()
 
 	for _, w := range []workload{oneCaller, manyCallers} {
 		l := w.load(time.Second)

@@ -17,6 +17,7 @@ import (
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
+	"github.com/intentlog/intentlog/recovery"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/pgstore"
 	"github.com/intentlog/intentlog/store/sqlitestore"
@@ -26,7 +27,8 @@ import (
 // measurement is the result of applying a load to a system once.
 type measurement struct {
 	result
-	Delivered float64 // with OnOutcome: the share of the calls whose row was committed when the last call returned
+	Delivered float64  // with OnOutcome: the share of the calls whose row was committed when the last call returned
+	Cost      callCost // of the workload counted
 }
 
 // library measures intentlog, and the table that could take its place.
@@ -42,24 +44,47 @@ func (b *library) newJob() string {
 	return fmt.Sprintf("job-%010d", b.jobs.Add(1))
 }
 
-// measure applies a load to a worker on log. Each call is a job of its own. If countRows isn't
-// nil, it returns the number of rows that OnOutcome has committed.
+// api prepares calls to the service at url through one of the library's APIs. Each call is a job of
+// its own.
+type api func(ctx context.Context, log store.WorkerStore, url string) (call func() error, end func(), err error)
+
+// do is the api of Worker.Do.
+func (b *library) do(ctx context.Context, log store.WorkerStore, url string) (call func() error, end func(), err error) {
+	w, err := worker.Open(ctx, log, &worker.Options{Targets: intentlog.Targets{
+		"service": {Base: url, Contract: keysForever},
+	}})
+	if err != nil {
+		return nil, nil, err
+	}
+
+	return func() error {
+		_, err := w.Do(ctx, b.newJob(), "post", intent.POST("service", "/", payload))
+		return err
+	}, func() { _ = w.Close() }, nil
+}
+
+// send is the api of recovery.Send.
+func (b *library) send(ctx context.Context, log store.WorkerStore, url string) (call func() error, end func(), err error) {
+	return func() error {
+		in := intent.POST("service", "/", payload).WithAction(b.newJob(), "post")
+		_, err := recovery.Send(ctx, log, in, intentlog.Target{Base: url, Contract: keysForever}, nil)
+		return err
+	}, func() {}, nil
+}
+
+// measure applies a load to a worker on log. If countRows isn't nil, it returns the number of rows
+// that OnOutcome has committed.
 func (b *library) measure(ctx context.Context, log store.WorkerStore, l load, countRows func() (int, error)) (measurement, error) {
 	service := l.serve()
 	defer service.Close()
 
-	w, err := worker.Open(ctx, log, &worker.Options{Targets: intentlog.Targets{
-		"service": {Base: service.URL, Contract: keysForever},
-	}})
+	call, end, err := b.do(ctx, log, service.URL)
 	if err != nil {
 		return measurement{}, err
 	}
-	defer w.Close()
+	defer end()
 
-	got, err := l.measure(func() error {
-		_, err := w.Do(ctx, b.newJob(), "post", intent.POST("service", "/", payload))
-		return err
-	})
+	got, err := l.measure(call)
 	if err != nil || countRows == nil {
 		return measurement{result: got}, err
 	}
