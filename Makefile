@@ -1,5 +1,5 @@
 # No target needs root or installs anything. If a test needs something that is missing, such as Java,
-# it skips and says why. Set INTENTLOG_REQUIRE to make it fail instead; see docs/testing.md.
+# it skips and says why. Set INTENTLOG_REQUIRE to make it fail instead; see docs/contributing/testing.md.
 
 GOLANGCI_LINT ?= go run github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
 ACTIONLINT ?= go run github.com/rhysd/actionlint/cmd/actionlint@v1.7.12

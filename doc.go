@@ -58,5 +58,5 @@
 // again with the same names. Recovery also continues the action, but only if it was recorded before
 // the error. [IsPermanent] reports whether calling again is pointless.
 //
-// [guides]: https://github.com/intentlog/intentlog/blob/main/docs/README.md
+// [guides]: https://github.com/intentlog/intentlog/blob/main/README.md#guides
 package intentlog

@@ -15,7 +15,7 @@ import (
 	"github.com/intentlog/intentlog/store/memstore"
 )
 
-// docs/testing.md names a test of this package for each guarantee that applies without a Worker.
+// docs/contributing/testing.md names a test of this package for each guarantee that applies without a Worker.
 // These are the ones that no other test covers.
 
 func TestUnacknowledgedIntentIsNotSent(t *testing.T) {

@@ -22,5 +22,5 @@
 //
 // The [guides] explain how to choose a contract, and how to deploy and operate a worker.
 //
-// [guides]: https://github.com/intentlog/intentlog/blob/main/docs/README.md
+// [guides]: https://github.com/intentlog/intentlog/blob/main/README.md#guides
 package worker

@@ -29,7 +29,7 @@
 // A worker's recovery enters the resolver from recover.go. For package recovery, plan.go, apply.go
 // and claim.go take the same steps one at a time, and retrywait.go spaces out its retries.
 // operator.go and report.go record what operators and webhooks say, and program.go runs the steps
-// of a Worker.Job. docs/design.md walks through a call and a recovery.
+// of a Worker.Job. docs/contributing/design.md walks through a call and a recovery.
 package engine
 
 import (

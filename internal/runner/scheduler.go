@@ -22,7 +22,7 @@ const (
 )
 
 // scheduler leases the due jobs of one queue, as many of each target as its [lane] has room for,
-// and recovers them. The section "The scheduler" in docs/design.md explains the rules.
+// and recovers them. The section "The scheduler" in docs/contributing/design.md explains the rules.
 type scheduler struct {
 	*Runner
 	queue store.Queue

@@ -11,7 +11,7 @@ import (
 )
 
 func TestDDLInDocs(t *testing.T) {
-	page, err := os.ReadFile("../../docs/fluss-store.md")
+	page, err := os.ReadFile("../../docs/contributing/fluss-store.md")
 	require.NoError(t, err)
 	log, _, _ := strings.Cut(flussstore.DDL(nil), ";")
 	require.Contains(t, string(page), "```sql\n"+log+";\n")

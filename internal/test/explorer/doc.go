@@ -36,5 +36,5 @@
 //   - rules_test.go checks what must be true after every step.
 //   - explorer_test.go is the search.
 //
-// docs/testing.md lists what the model leaves out.
+// docs/contributing/testing.md lists what the model leaves out.
 package explorer
