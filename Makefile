@@ -1,5 +1,6 @@
 # No target needs root or installs anything. If a test needs something that is missing, such as Java,
-# it skips and says why. Set INTENTLOG_REQUIRE to make it fail instead; see docs/contributing/testing.md.
+# it skips and says why. Set INTENTLOG_REQUIRE to make it fail instead; see
+# docs/contributing/testing.md.
 
 GOLANGCI_LINT ?= go run github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
 ACTIONLINT ?= go run github.com/rhysd/actionlint/cmd/actionlint@v1.7.12
@@ -20,7 +21,7 @@ each = set -e; for module in $(1); do (cd $$module && echo "\# $$module" && $(2)
 api = go run ./internal/test/api $(1) internal/test/api/intentlog.txt && \
 	go run ./internal/test/api $(1) -module worker/otelintentlog internal/test/api/otelintentlog.txt
 
-.PHONY: test lint vulnerabilities generate bench nightly sweeps soak comparison mutations fuzz slow-modules versions platforms
+.PHONY: test lint vulnerabilities generate bench nightly sweeps soak comparison mutations fuzz slow-modules installs versions platforms
 .NOTPARALLEL:
 
 # The first command is the README's, and includes the long tests if INTENTLOG_REQUIRE has "time", as
@@ -56,7 +57,7 @@ bench:
 	go run ./internal/test/bench start
 
 # The slow checks, which CI runs once a day. Each of them can also be run by itself.
-nightly: sweeps soak comparison mutations fuzz slow-modules versions platforms
+nightly: sweeps soak comparison mutations fuzz slow-modules installs versions platforms
 
 # The long tests with the race detector, and the exhaustive versions of tests that normally run a
 # sample: more random seeds, a fault at every system call, more kills, and every version of Flink.
@@ -84,6 +85,10 @@ fuzz:
 		echo "# $$target"; \
 		go -C "$$(dirname $$file)" test -run '^$$' -fuzz "^$$target\$$" -fuzztime $(FUZZTIME) -fuzzminimizetime 10x || exit; \
 	done
+
+# The nested modules build against the version of the library that they require.
+installs:
+	.ci/pin
 
 # The first tag leaves out the parts of Google's SDK that the tests don't use.
 slow-modules:

@@ -15,7 +15,8 @@ import (
 	"github.com/intentlog/intentlog/store/memstore"
 )
 
-// docs/contributing/testing.md names a test of this package for each guarantee that applies without a Worker.
+// docs/contributing/testing.md names a test of this package for each guarantee that applies
+// without a Worker.
 // These are the ones that no other test covers.
 
 func TestUnacknowledgedIntentIsNotSent(t *testing.T) {

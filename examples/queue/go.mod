@@ -3,7 +3,7 @@ module github.com/intentlog/intentlog/examples/queue
 go 1.26.0
 
 require (
-	github.com/intentlog/intentlog v0.1.0
+	github.com/intentlog/intentlog v0.0.0-20270105214114-96c6efb538e9
 	github.com/jackc/pgx/v5 v5.14.1
 	github.com/riverqueue/river v0.51.3
 	github.com/riverqueue/river/riverdriver/riverpgxv5 v0.51.3

@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -171,6 +172,8 @@ func run(t *testing.T, dir string, env []string, name string, args ...string) st
 	return string(out)
 }
 
+var requiredTag = regexp.MustCompile(module + ` v(\d+\.\d+\.\d+)\s`)
+
 // A replace directive would break go run MODULE/...@latest.
 func TestModuleFiles(t *testing.T) {
 	for _, name := range files(t, "go.mod") {
@@ -184,5 +187,12 @@ func TestModuleFiles(t *testing.T) {
 		require.NoError(t, err)
 		require.NotContains(t, string(text), "replace", "%s: put it into a go.work beside the module", name)
 		require.NotContains(t, string(text), "toolchain", name)
+
+		// A version that is no commit must be a release, and each of those is in the changelog.
+		if tag := requiredTag.FindSubmatch(text); tag != nil {
+			changelog, err := os.ReadFile(filepath.Join(root, "CHANGELOG.md"))
+			require.NoError(t, err)
+			require.Contains(t, string(changelog), "\n## "+string(tag[1])+"\n", "%s requires an unreleased version: run .ci/pin COMMIT", name)
+		}
 	}
 }
