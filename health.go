@@ -19,8 +19,8 @@ import (
 //	desk.Ready = intentlog.HealthCheck("https://desk.example/healthz")
 //
 // Choose a URL that goes through the same gateway as your requests, that the service itself
-// answers, and that its rate limit doesn't count. Any cheap page will do, such as GitHub's
-// /rate_limit. A wrong URL stops every request of the target.
+// answers, and that its rate limit doesn't count. It must answer 2xx without the target's
+// credentials, as GitHub's /rate_limit does. A wrong URL stops every request of the target.
 //
 // The check uses [http.DefaultTransport], and neither the target's Transport nor its credentials.
 // In url, user:password@ becomes basic authentication. The check follows no redirect, reads at most

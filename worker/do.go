@@ -164,11 +164,15 @@ func (w *Worker) gaveUp(ctx context.Context, action string) error {
 // rejected, the next still runs. If one is held or pending, the next waits. Unlike Do, Enqueue
 // accepts a new action for a job that [Worker.Job] has finished, and Run sends it.
 //
-// Enqueueing the same request again does nothing and returns nil, while a different request under
-// the same name returns [intentlog.ErrMismatch]. If a job canceled the action before it was
-// recorded, Enqueue returns a [intentlog.RejectedError]. After any other error the action may or
-// may not be recorded, so call Enqueue again, unless [intentlog.IsPermanent] is true. The target
-// doesn't have to be known to this worker, because another one may send the request.
+// A nil error means that the action is recorded, not that it will be sent. Enqueueing the same
+// request again does nothing and returns nil, even if the action has since been canceled or
+// rejected. Use [Worker.Receipt] to get its outcome.
+//
+// A different request under the same name returns [intentlog.ErrMismatch]. If a job canceled the
+// action before it was recorded, Enqueue returns a [intentlog.RejectedError]. After any other error
+// the action may or may not be recorded, so call Enqueue again, unless [intentlog.IsPermanent] is
+// true. The target doesn't have to be known to this worker, because another one may send the
+// request.
 //
 // On Fluss, Enqueue blocks while a request of the same job is in flight.
 func (w *Worker) Enqueue(ctx context.Context, job, name string, in intent.Intent) error {

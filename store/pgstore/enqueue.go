@@ -20,7 +20,9 @@ import (
 // provided that you pass its target to recovery.Recover. A job's actions are sent one at a time, in
 // the order in which they were enqueued.
 //
-// Enqueueing the same request again has no effect, so it is safe to retry the transaction.
+// Enqueueing the same request again has no effect, so it is safe to retry the transaction. That
+// succeeds even if the action has since been canceled, and doesn't revive it.
+//
 // Enqueueing a different request under the same name fails with SQLSTATE 23505. Bodies are compared
 // byte for byte. If the arguments are invalid, Enqueue itself returns an error that wraps
 // [intent.ErrInvalid].

@@ -29,7 +29,9 @@ VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, CAST(round((julianday('now') - 2440587.5) 
 // If the transaction rolls back, nothing is sent. A job's actions are sent one at a time, in the
 // order in which they were enqueued.
 //
-// Enqueueing the same request again has no effect, so it is safe to retry the transaction.
+// Enqueueing the same request again has no effect, so it is safe to retry the transaction. That
+// succeeds even if the action has since been canceled, and doesn't revive it.
+//
 // Enqueueing a different request under the same name fails with SQLITE_CONSTRAINT. Bodies are
 // compared byte for byte. If the arguments are invalid, Enqueue itself returns an error that wraps
 // [intent.ErrInvalid].
