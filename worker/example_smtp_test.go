@@ -20,6 +20,13 @@ import (
 
 // This example sends email over SMTP. A server accepts a message with its reply to the final dot,
 // so a failure before that dot proves that nothing was sent. After it, only the reply can tell.
+//
+// SMTP has no idempotency keys and no lookup, so if Send simply returned the error of
+// smtp.SendMail, every failure would need manual review. Here, only a missing reply to the final
+// dot does. To avoid that review too, set Target.InDoubt and Intent.Expires.
+//
+// Some providers also answer 5xx while your account is paused, which would reject every waiting
+// email. If yours does, recognize its message in byReply, and return ErrUnprocessed for it.
 func Example_smtp() {
 	ctx := context.Background()
 	intents, err := sqlitestore.Open(ctx, "/var/lib/shop/intents.db", nil)

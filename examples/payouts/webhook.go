@@ -17,6 +17,10 @@ import (
 // webhook records the result that the bank sends for a payout. A webhook may arrive twice, out of
 // order, or before the response to the request, and Report handles all of those. If it never
 // arrives, the worker gets the result from the contract's lookup.
+//
+// With the built-in contracts for Stripe and PayPal, also acknowledge an error that matches
+// receipt.ReasonUnexpectedResponse. The event can't be attributed to this request, so unless a
+// retry or a lookup finds the outcome, the action needs manual review.
 func (s *service) webhook(w http.ResponseWriter, r *http.Request) {
 	ctx := r.Context()
 	tenant := r.PathValue("tenant")

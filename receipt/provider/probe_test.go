@@ -20,7 +20,7 @@ import (
 )
 
 // The next three functions are values for receipttest.Options.Request. docs/lookups.md quotes
-// them.
+// the first.
 
 func gitHubRequest(int) intent.Intent {
 	job := "probe-" + rand.Text()
