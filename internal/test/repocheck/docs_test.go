@@ -41,7 +41,7 @@ func files(t *testing.T, endings ...string) (names []string) {
 }
 
 var (
-	link    = regexp.MustCompile(`\]\(([^)#\s]*)(?:#([^)\s]*))?\)`)
+	link    = regexp.MustCompile(`\]\(([^)#\s]*)(?:#([^)\s]*))?(?:\s+"[^"]*")?\)`)
 	code    = regexp.MustCompile("(?s)```.*?```|`[^`\n]*`") // brackets in code are not links
 	heading = regexp.MustCompile(`(?m)^#+ (.*)$`)
 )

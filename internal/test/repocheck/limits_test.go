@@ -1,12 +1,15 @@
 package repocheck
 
 import (
+	"errors"
+	"fmt"
 	"go/constant"
 	"go/token"
 	"go/types"
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -70,7 +73,7 @@ var units = map[string]int64{
 
 var limitRow = regexp.MustCompile(`(?m)^\| ([^|]+) \| ([\d,]+) ?(\w*?)s? \|`)
 
-// Every value in docs/limits.md is that of the code.
+// Every value in docs/limits.md is that of the code, and so is every value in a link to that page.
 func TestDocsLimits(t *testing.T) {
 	page, err := os.ReadFile(filepath.Join(root, "docs", "limits.md"))
 	require.NoError(t, err)
@@ -84,6 +87,78 @@ func TestDocsLimits(t *testing.T) {
 		n, err := strconv.ParseInt(strings.ReplaceAll(row[2], ",", ""), 10, 64)
 		require.NoError(t, err)
 		require.Equal(t, valueIn(t, source.dir, source.quote), n*units[row[3]], row[1])
+	}
+
+	for _, name := range files(t, ".md", "llms.txt") {
+		text, err := os.ReadFile(name)
+		require.NoError(t, err)
+		for _, m := range limitLink.FindAllStringSubmatch(strings.Join(strings.Fields(string(text)), " "), -1) {
+			if err := checkLimitLink(string(page), m[1], m[2], m[3]); err != nil {
+				t.Errorf("%s: %s: %v", name, m[0], err)
+			}
+		}
+	}
+}
+
+var (
+	limitLink = regexp.MustCompile(`\[([^\[\]]*)\]\((?:[^)\s]*/)?limits\.md(?:#([^)\s]*))?(?: "([^"]*)")?\)`)
+	number    = regexp.MustCompile(`\d+(?:[,.]\d+)*`)
+	markup    = regexp.MustCompile("[`\\[]|\\]\\([^)]*\\)")
+)
+
+// checkLimitLink compares a link with the row of docs/limits.md that its title names, as in
+//
+//	[30 seconds](limits.md#times "a call's wait for a log")
+//
+// A link to the whole page needs no title, unless it has a number.
+func checkLimitLink(page, text, section, title string) error {
+	numbers := number.FindAllString(text, -1)
+	switch {
+	case section == "" && title == "" && len(numbers) == 0:
+		return nil
+	case section == "" || title == "":
+		return errors.New("the link needs a section, and the start of its row as a title")
+	}
+
+	_, table, _ := strings.Cut(strings.ToLower(page), "\n## "+section+"\n")
+	table, _, _ = strings.Cut(table, "\n## ")
+	var values []string
+	for _, row := range limitRow.FindAllStringSubmatch(page, -1) {
+		if strings.Contains(table, strings.ToLower(row[0])) && strings.HasPrefix(markup.ReplaceAllString(row[1], ""), title) {
+			values = append(values, strings.TrimSpace(strings.Split(row[0], "|")[2]))
+		}
+	}
+	if len(values) != 1 {
+		return fmt.Errorf("the title must match one row of that section, but matches %d", len(values))
+	}
+
+	value := values[0]
+	hasValue := regexp.MustCompile(`\b` + value + `\b`).MatchString(text)
+	if !hasValue || !slices.Equal(numbers, number.FindAllString(value, -1)) {
+		return fmt.Errorf("the link's text must have %q, and no other number", value)
+	}
+	return nil
+}
+
+func TestLimitLinkCheck(t *testing.T) {
+	const page = "\n## Times\n| `Close`'s [wait](a.md) | 1 minute |\n| a read | 2 seconds |\n| a retry | 2 seconds |\n## Counts\n| sends | 3 |\n"
+	for link, valid := range map[string]bool{
+		`[the limits](limits.md)`:                                 true,
+		`[up to 1 minute](../limits.md#times "Close's wait")`:     true,
+		`[3 requests](limits.md#counts "sends")`:                  true,
+		`[1 minute](limits.md)`:                                   false,
+		`[1 minute](limits.md#times)`:                             false,
+		`[briefly](limits.md#times "Close")`:                      false,
+		`[1 hour](limits.md#times "Close")`:                       false,
+		`[0.1 minute](limits.md#times "Close")`:                   false,
+		`[2 seconds](limits.md#times "a re")`:                     false,
+		`[3 requests](limits.md#times "sends")`:                   false,
+		`[3,000 requests](limits.md#counts "sends")`:              false,
+		`[2 seconds](limits.md#times "a row that doesn't exist")`: false,
+	} {
+		m := limitLink.FindStringSubmatch(link)
+		require.NotNil(t, m, link)
+		require.Equal(t, valid, checkLimitLink(page, m[1], m[2], m[3]) == nil, link)
 	}
 }
 
