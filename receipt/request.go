@@ -28,7 +28,8 @@ type Request struct {
 	// Recorded is when the action was first written to the log. Retries don't change it, and no
 	// request was sent before it. So a [Lookup] that reads a list needs to go back only this far,
 	// plus a margin for the service's clock. It is the earlier of the times by the log's clock and
-	// by the writer's.
+	// by the writer's. On Fluss, the process that wrote the action may see a time up to a second
+	// earlier than other processes do.
 	//
 	// It is zero in [HTTP.Check], and if the action isn't recorded or its job's events are damaged.
 	Recorded time.Time `json:"recorded,omitzero"`

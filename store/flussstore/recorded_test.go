@@ -13,7 +13,8 @@ import (
 	"github.com/intentlog/intentlog/store/flussstore"
 )
 
-// Another process sees the time of recording that the first claim had.
+// Another process reads the time of recording from the log. The writer may only have the store's
+// estimate, which is up to a second early, but never late.
 func TestRecordedOnFluss(t *testing.T) {
 	t.Parallel()
 	bootstrap := flusstest.SharedCluster(t).Bootstrap()
@@ -23,11 +24,13 @@ func TestRecordedOnFluss(t *testing.T) {
 	begun := time.Now().Truncate(time.Millisecond)
 	claim, err := recovery.Record(t.Context(), first, intent.New("order", "charge", 1799), intentlog.Target{}, nil)
 	require.NoError(t, err)
-	require.WithinRange(t, claim.Recorded, begun, time.Now())
+	returned := time.Now()
 	require.NoError(t, first.Close())
 
 	decisions, err := recovery.Recover(t.Context(), mustOpen(t, bootstrap, opts), nil, &recovery.Options{Alone: true})
 	require.NoError(t, err)
 	require.Len(t, decisions, 1)
-	require.Equal(t, claim.Recorded, decisions[0].Recorded)
+	recorded := decisions[0].Recorded
+	require.WithinRange(t, recorded, begun, returned)
+	require.WithinRange(t, claim.Recorded, recorded.Add(-time.Second), recorded)
 }
