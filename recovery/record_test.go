@@ -323,6 +323,28 @@ func TestApplyDecidesAgain(t *testing.T) {
 	}
 }
 
+func TestIntentExpiresWhileApplyClaims(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		in := order
+		in.Expires = time.Now().Add(5 * time.Second)
+		isSlow := false
+		log := memstore.New(&memstore.Options{Fault: func(op, _ string, _ []store.Event) (before, after error) {
+			if op == "Append" && isSlow {
+				time.Sleep(time.Until(in.Expires.Add(time.Second)))
+			}
+			return nil, nil
+		}})
+		record(t, log, in, keys)
+		d := decisionOf(t, log, nil, alone)
+		require.Equal(t, recovery.Retry, d.Kind)
+
+		isSlow = true
+		claim, err := d.Apply(t.Context())
+		require.Nil(t, claim)
+		require.Equal(t, "held: expired", outcomeOf(err))
+	})
+}
+
 func TestFinishUnderLaterClaim(t *testing.T) {
 	log := memstore.New(nil)
 	first := record(t, log, order, keys)

@@ -312,6 +312,7 @@ func TestResponses(t *testing.T) {
 		"lines/end_in_error":        {responses: responses{reply(200, "{}\n{\"error\":\"full\"}\n", "Content-Type", "application/x-ndjson")}, want: "in doubt: transport", requests: 1},
 
 		"gateway/200":              {receipt.Contract{HTTP: final}, responses{reply(200, "<html>", "Content-Type", html)}, "in doubt: unexpected_response", 1},
+		"gateway/200_plain":        {receipt.Contract{HTTP: final}, responses{reply(200, "OK", "Content-Type", "text/plain")}, "in doubt: unexpected_response", 1},
 		"gateway/400":              {receipt.Contract{HTTP: final}, responses{reply(400, "<html>", "Content-Type", html)}, "in doubt: unexpected_response", 1},
 		"lost/then_declined":       {keys, responses{nil, reply(402, "{}")}, "in doubt: retry_rejected", 2},
 		"503/then_declined":        {keys, responses{reply(503, ""), reply(402, "{}")}, "in doubt: retry_rejected", 2},
