@@ -15,7 +15,7 @@ issues:
 
 linters:
   default: standard
-  enable: [depguard, forbidigo, misspell, nolintlint, revive, unconvert]
+  enable: [depguard, misspell, nolintlint, revive, unconvert]
   exclusions:
     presets: [std-error-handling]
     rules:
@@ -24,8 +24,6 @@ linters:
         source: '^\s*(defer|go) '
       - linters: [errcheck]
         path: _test\.go$
-      - linters: [forbidigo]
-        path: _test\.go$|^internal/test/
       # Services spell their statuses as they like.
       - linters: [misspell]
         path: ^receipt/provider/
@@ -33,12 +31,6 @@ linters:
     staticcheck:
       # QF are suggestions for editors. An error may begin with the name of a field.
       checks: [all, -QF*, -ST1005]
-    forbidigo:
-      analyze-types: true
-      forbid:
-        # The functions that are left take their bytes from their arguments.
-        - pattern: ^uuid\.(New|NewString|NewRandom|NewUUID|NewV\d+|NewDCE\w+)$
-          msg: it depends on state that the program can change, as with uuid.SetRand; use ids.Random
     misspell:
       locale: US
     revive:
@@ -61,7 +53,6 @@ linters:
             - $gostd
             - github.com/intentlog/intentlog/internal/headers
             - github.com/intentlog/intentlog/internal/ids
-            - github.com/google/uuid
             - golang.org/x/net/http/httpguts
             - golang.org/x/text # bodies in UTF-16
         # Neither does the Fluss client.
@@ -88,8 +79,6 @@ linters:
             - github.com/intentlog/intentlog/internal/pattern
             - github.com/intentlog/intentlog/intent$
             - github.com/intentlog/intentlog/receipt$
-            - github.com/google/uuid
-            - github.com/gowebpki/jcs # RFC 8785
         # The root defines what packages recovery and worker share, and imports neither them nor the engine.
         root:
           list-mode: strict

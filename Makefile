@@ -2,11 +2,10 @@
 # it skips and says why. Set INTENTLOG_REQUIRE to make it fail instead; see
 # docs/contributing/testing.md.
 
-GOLANGCI_LINT ?= go run github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
+GOLANGCI_LINT ?= go run github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.16.0
 ACTIONLINT ?= go run github.com/rhysd/actionlint/cmd/actionlint@v1.7.12
 GOVULNCHECK ?= go run golang.org/x/vuln/cmd/govulncheck@v1.11.0
 FUZZTIME ?= 20000x
-NEWEST_GO ?= go1.27.3
 # The bin directories of other versions of PostgreSQL, for make nightly.
 OTHER_POSTGRES ?=
 
@@ -96,10 +95,8 @@ slow-modules:
 	@$(call each,$(slow_modules),go test -tags disable_grpc_modules -timeout 30m ./...)
 	go -C internal/test/drivertest test -tags intentlog_nosqlitedriver ./...
 
-# Tests other versions of Go and PostgreSQL. The newest Go runs only the packages that depend most
-# on net/http and the runtime.
+# Tests other versions of PostgreSQL.
 versions:
-	GOTOOLCHAIN=$(NEWEST_GO) go test . ./intent/... ./receipt/... ./recovery ./worker ./worker/intenttest ./internal/httpcall/... ./internal/test/httpfault
 	@test -n "$(OTHER_POSTGRES)" || echo "# skipped: OTHER_POSTGRES names no other version of PostgreSQL"
 	@set -e; for bin in $(OTHER_POSTGRES); do \
 		echo "# $$bin"; \

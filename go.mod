@@ -1,14 +1,12 @@
 module github.com/intentlog/intentlog
 
-go 1.26.0
+go 1.27.0
 
 require (
 	github.com/gofrs/flock v0.13.2
-	github.com/google/uuid v1.6.0
-	github.com/gowebpki/jcs v1.0.2
 	github.com/jackc/pgx/v5 v5.14.1
-	github.com/klauspost/compress v1.21.0
-	github.com/moby/sys/mountinfo v0.7.3
+	github.com/klauspost/compress v1.21.1
+	github.com/moby/sys/mountinfo v0.8.0
 	github.com/pierrec/lz4/v4 v4.2.1
 	github.com/rogpeppe/go-internal v1.16.0
 	github.com/spf13/cobra v1.10.2
@@ -27,6 +25,7 @@ require (
 
 require (
 	github.com/dustin/go-humanize v1.1.0 // indirect
+	github.com/google/uuid v1.6.0 // indirect
 	github.com/inconshreveable/mousetrap v1.1.0 // indirect
 	github.com/jackc/pgpassfile v1.0.0 // indirect
 	github.com/jackc/pgservicefile v0.0.0-20240606120523-5a60cdf6a761 // indirect

@@ -3,14 +3,13 @@ package intent
 import (
 	"bytes"
 	"encoding/json"
+	"encoding/json/jsontext"
 	"errors"
 	"fmt"
 	"io"
 	"reflect"
 	"strconv"
 	"unicode/utf8"
-
-	"github.com/gowebpki/jcs"
 )
 
 // ErrNotCanonical reports that a value can't be written as canonical JSON without changing it.
@@ -40,20 +39,21 @@ func Canonical(v any) ([]byte, error) {
 			return nil, fmt.Errorf("canonical JSON: %w", err)
 		}
 
-		// Marshal silently replaces invalid UTF-8 with U+FFFD, escaped or not depending on the Go
-		// version. If that character appears, check whether it was in the original.
+		// Marshal silently replaces invalid UTF-8 with U+FFFD, and a custom marshaler may escape
+		// that. If the character appears, check whether it was in the original.
 		suspect := bytes.ContainsRune(text, utf8.RuneError) || bytes.Contains(text, []byte(`\ufffd`))
 		if suspect && !validUTF8(reflect.ValueOf(v), 0) {
 			return nil, fmt.Errorf("canonical JSON: %w: a string is not UTF-8", ErrNotCanonical)
 		}
 	}
 
-	if err := checkNumbers(text); err != nil {
-		return nil, fmt.Errorf("canonical JSON: %w: %w", ErrNotCanonical, err)
+	out := jsontext.Value(text).Clone()
+	err := checkNumbers(text)
+	if err == nil {
+		err = out.Canonicalize()
 	}
-	out, err := jcs.Transform(text)
-	if err != nil {
-		return nil, fmt.Errorf("canonical JSON: %w: %w", ErrNotCanonical, err)
+	if err != nil { // It quotes a duplicate key, which can have any length.
+		return nil, fmt.Errorf("canonical JSON: %w: %.200w", ErrNotCanonical, err)
 	}
 	return out, nil
 }
@@ -85,34 +85,23 @@ func validUTF8(v reflect.Value, depth int) bool {
 	return true
 }
 
-// checkNumbers rejects numbers that JCS would change, and deep nesting. The jcs package
-// detects syntax errors, duplicate keys and lone surrogates.
+// checkNumbers rejects numbers that RFC 8785 would change, and deep nesting. The decoder detects
+// syntax errors, duplicate keys and lone surrogates.
 func checkNumbers(text []byte) error {
-	dec := json.NewDecoder(bytes.NewReader(text))
-	dec.UseNumber()
-	for depth := 0; ; {
-		tok, err := dec.Token()
-		switch tok := tok.(type) {
-		case json.Number:
-			if err := checkNumber(string(tok)); err != nil {
+	dec := jsontext.NewDecoder(bytes.NewBuffer(text))
+	for {
+		tok, err := dec.ReadToken()
+		switch {
+		case errors.Is(err, io.EOF):
+			return nil
+		case err != nil:
+			return err
+		case dec.StackDepth() > maxDepth:
+			return fmt.Errorf("nested deeper than %d", maxDepth)
+		case tok.Kind() == jsontext.KindNumber:
+			if err := checkNumber(tok.String()); err != nil {
 				return err
 			}
-		case json.Delim:
-			if tok == '}' || tok == ']' {
-				depth--
-			} else {
-				depth++
-			}
-			if depth > maxDepth {
-				return fmt.Errorf("nested deeper than %d", maxDepth)
-			}
-		}
-
-		if errors.Is(err, io.EOF) {
-			return nil
-		}
-		if err != nil {
-			return err
 		}
 	}
 }
@@ -122,7 +111,10 @@ func checkNumber(literal string) error {
 	if err != nil {
 		return fmt.Errorf("number %.40s is out of range", literal)
 	}
-	if out, err := jcs.NumberToJSON(f); err != nil || out != literal {
+	if f == 0 {
+		f = 0 // RFC 8785 has no negative zero.
+	}
+	if out := jsontext.AppendFloat(nil, f, 64); string(out) != literal {
 		return fmt.Errorf("number %.40s would become %s; encode it as a string", literal, out)
 	}
 	return nil

@@ -81,6 +81,7 @@ func TestCanonicalInvalid(t *testing.T) {
 		"duplicate_keys_escaped":    `{"a":1,"\u0061":1}`,
 		"duplicate_keys_inside":     `[{"b":{"x":1,"y":2,"x":3}}]`,
 		"duplicate_keys_astral":     `{"😀":1,"\ud83d\ude00":1}`,
+		"duplicate_keys_long":       strings.ReplaceAll(`{"k":1,"k":2}`, "k", strings.Repeat("k", 5000)),
 		"lone_high_surrogate":       `"\ud800"`,
 		"lone_high_then_text":       `"\ud800x"`,
 		"lone_high_then_escape":     `"\ud800\n"`,

@@ -7,8 +7,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/intentlog/intentlog/internal/headers"
 )
@@ -308,6 +307,12 @@ func (h HTTP) checkKey() error {
 func UUIDKey(secret []byte) func(action string) string {
 	secret = slices.Clone(secret)
 	return func(action string) string {
-		return uuid.NewHash(hmac.New(sha256.New, secret), uuid.Nil, []byte(action), 4).String()
+		mac := hmac.New(sha256.New, secret)
+		mac.Write(append(make([]byte, 16), action...))
+
+		key := uuid.UUID(mac.Sum(nil))
+		key[6] = key[6]&0x0f | 0x40 // the version
+		key[8] = key[8]&0x3f | 0x80 // the variant of RFC 9562
+		return key.String()
 	}
 }

@@ -1,12 +1,12 @@
 package receipt_test
 
 import (
+	"fmt"
 	"net/url"
 	"strconv"
 	"strings"
 	"testing"
 
-	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 
 	"github.com/intentlog/intentlog/receipt"
@@ -44,9 +44,9 @@ func TestUUIDKey(t *testing.T) {
 	first := key("order-1/charge")
 	// Keys must never change. This one was computed with Python's hmac and uuid modules.
 	require.Equal(t, "46c42db9-0549-4271-a91c-130c89929648", first)
-	parsed := uuid.MustParse(first)
-	require.Equal(t, uuid.Version(4), parsed.Version())
-	require.Equal(t, uuid.RFC4122, parsed.Variant())
+	for n := range 100 {
+		require.Regexp(t, `^.{14}4.{4}[89ab].{16}$`, key(fmt.Sprint("order-", n, "/charge")), "the version and the variant")
+	}
 	require.NotEqual(t, first, key("order-1/refund"))
 	require.NotEqual(t, first, receipt.UUIDKey(nil)("order-1/charge"), "the key depends on the secret")
 	secret[0] = 'X'

@@ -17,8 +17,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+	"uuid"
 
-	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 
 	"github.com/intentlog/intentlog"
@@ -473,7 +473,7 @@ func enqueue(t *testing.T, st *memstore.Store, job string, intents map[string]in
 	require.NoError(t, err)
 	j, err := history.Read(&h)
 	require.NoError(t, err)
-	call := uuid.NewString()
+	call := uuid.New().String()
 	var batch []store.Event
 	add := func(e store.Event) {
 		attempt := max(1, j.Attempt)

@@ -17,8 +17,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+	"uuid"
 
-	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 
 	"github.com/intentlog/intentlog"
@@ -58,7 +58,7 @@ func recordAndCrash(t *testing.T, log store.WorkerStore, in intent.Intent, terms
 	detail, err := history.Request{Intent: in, Terms: terms}.Encode()
 	require.NoError(t, err)
 
-	call := uuid.NewString()
+	call := uuid.New().String()
 	_, err = log.Append(t.Context(), "order", store.Head{}, []store.Event{
 		{JobID: "order", EventID: ids.Event("order", 1, call, 1), Attempt: 1, Step: 1, Type: store.Started, Detail: `{"worker":"old","lease_ms":1}`},
 		{
@@ -357,10 +357,10 @@ func TestTransportChangesTheKey(t *testing.T) {
 	}
 	ifAbsent := func(h http.Header) {
 		if h.Get(keyHeader) == "" {
-			h.Set(keyHeader, uuid.NewString())
+			h.Set(keyHeader, uuid.New().String())
 		}
 	}
-	fresh := func(h http.Header) { h.Set(keyHeader, uuid.NewString()) }
+	fresh := func(h http.Header) { h.Set(keyHeader, uuid.New().String()) }
 	settles := receipt.Contract{SettlesWithin: time.Second, Lookup: lookuptest.Trusting("/payments?key=")}
 	settles.HTTP.KeyHeader = keyHeader
 
@@ -372,7 +372,7 @@ func TestTransportChangesTheKey(t *testing.T) {
 		warnings int
 	}{
 		"fresh":           {fresh, keysForDay, "in doubt", 1, 1},
-		"added":           {func(h http.Header) { h.Add(keyHeader, uuid.NewString()) }, keysForDay, "in doubt", 1, 1},
+		"added":           {func(h http.Header) { h.Add(keyHeader, uuid.New().String()) }, keysForDay, "in doubt", 1, 1},
 		"removed":         {func(h http.Header) { h.Del(keyHeader) }, keysForDay, "in doubt", 1, 1},
 		"fresh_lookup":    {fresh, settles, "in doubt", 1, 1},
 		"fresh_repeating": {fresh, receipt.Contract{Repeatable: true}, "confirmed", 2, 1},
@@ -426,7 +426,7 @@ func TestCallKeepsKeysWithHTTPKey(t *testing.T) {
 	w := open(t, memstore.New(nil), "w", svc.target(c))
 
 	require.NoError(t, w.Call(t.Context(), "order", "charge", anyPOST, func(ctx context.Context) error {
-		return send(ctx, w, "POST /charges", "{}", keyHeader, uuid.NewString())
+		return send(ctx, w, "POST /charges", "{}", keyHeader, uuid.New().String())
 	}))
 	require.Equal(t, []string{"shop-order/charge"}, svc.keys())
 }
@@ -473,7 +473,7 @@ func TestReplacedKeyOutlastsLogOutage(t *testing.T) {
 		var down atomic.Bool
 		web := &webService{respond: func(r *http.Request, _ int) (*http.Response, error) {
 			httptrace.ContextClientTrace(r.Context()).GotConn(httptrace.GotConnInfo{})
-			httptrace.ContextClientTrace(r.Context()).WroteHeaderField(keyHeader, []string{uuid.NewString()})
+			httptrace.ContextClientTrace(r.Context()).WroteHeaderField(keyHeader, []string{uuid.New().String()})
 			down.Store(true)
 			time.AfterFunc(5*time.Minute, func() { down.Store(false) })
 			return nil, errReset

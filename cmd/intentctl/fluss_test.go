@@ -16,8 +16,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+	"uuid"
 
-	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/proto"
 
@@ -205,7 +205,7 @@ func TestFlussAccessControl(t *testing.T) {
 		})
 	}
 	flusstest.RetryMissedTables(t, func() error {
-		database = "shop" + uuid.NewString()[:8]
+		database = "shop" + uuid.New().String()[:8]
 		createDatabase := &wire.CreateDatabaseRequest{Name: &database, IgnoreIfExists: new(true)}
 		require.NoError(t, admin.CallCoordinator(t.Context(), wire.API_CREATE_DATABASE, createDatabase, &wire.Empty{}))
 		admin.Grant("owner", database, "CREATE", "READ", "WRITE")

@@ -12,8 +12,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+	"uuid"
 
-	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 
 	"github.com/intentlog/intentlog"
@@ -236,7 +236,7 @@ func backupWithCharge(t *testing.T, state string) file {
 		h, err := st.Load(t.Context(), "order")
 		require.NoError(t, err)
 		release := store.Event{JobID: "order", Attempt: h.Records[h.Events-1].Attempt + 1, Step: h.Events + 1, Type: store.Started, Detail: "{}"}
-		release.EventID = ids.Event("order", release.Attempt, uuid.NewString(), release.Step)
+		release.EventID = ids.Event("order", release.Attempt, uuid.New().String(), release.Step)
 		_, err = st.Append(t.Context(), "order", h.Head, []store.Event{release}, store.Index{Target: "bank"})
 		require.NoError(t, err)
 	}

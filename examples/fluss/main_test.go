@@ -6,8 +6,8 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"testing"
+	"uuid"
 
-	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 
 	"github.com/intentlog/intentlog"
@@ -26,7 +26,7 @@ func TestRunTwice(t *testing.T) {
 	var args []string
 	var out bytes.Buffer
 	flusstest.RetryMissedTables(t, func() error {
-		args = []string{"-bootstrap", flusstest.SharedCluster(t).Bootstrap(), "-table", "t" + uuid.NewString()[:8]}
+		args = []string{"-bootstrap", flusstest.SharedCluster(t).Bootstrap(), "-table", "t" + uuid.New().String()[:8]}
 		return run(t.Context(), append(args, "-create"), &out)
 	})
 	require.Equal(t, `the payment service received a request with key order-1729/charge

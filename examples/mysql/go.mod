@@ -1,6 +1,6 @@
 module github.com/intentlog/intentlog/examples/mysql
 
-go 1.26.0
+go 1.27.0
 
 require (
 	github.com/go-sql-driver/mysql v1.11.0
@@ -10,8 +10,6 @@ require (
 
 require (
 	filippo.io/edwards25519 v1.2.0 // indirect
-	github.com/google/uuid v1.6.0 // indirect
-	github.com/gowebpki/jcs v1.0.2 // indirect
 	go.yaml.in/yaml/v3 v3.0.6 // indirect
 	golang.org/x/net v0.65.0 // indirect
 	golang.org/x/sync v0.25.0 // indirect

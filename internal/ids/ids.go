@@ -3,12 +3,10 @@
 package ids
 
 import (
-	"crypto/rand"
 	"fmt"
 	"strconv"
 	"strings"
-
-	"github.com/google/uuid"
+	"uuid"
 )
 
 // Maximum lengths, in bytes.
@@ -108,12 +106,7 @@ func Name(job, action string) (name string, ok bool) {
 }
 
 // Random returns a new random UUID. It is the source of all the library's UUIDs that must be unique.
-//
-// uuid.New would read whatever the program has passed to uuid.SetRand. With a fixed seed, two
-// processes would make the same IDs, and each would take the other's claim for its own.
-func Random() string {
-	return uuid.Must(uuid.NewRandomFromReader(rand.Reader)).String()
-}
+func Random() string { return uuid.NewV4().String() }
 
 // Event returns an event ID of the form JOB/ATTEMPT.OWNER/STEP. owner is the UUID of the call that
 // appends the event. Attempts and steps start at 1.

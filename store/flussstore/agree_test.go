@@ -8,8 +8,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+	"uuid"
 
-	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 
 	"github.com/intentlog/intentlog/internal/ids"
@@ -78,7 +78,7 @@ func callAtRandom(ctx context.Context, st *Store, rng *rand.Rand) {
 			if rng.IntN(4) > 0 {
 				h, _ = st.Load(ctx, job)
 			}
-			id := uuid.NewString()
+			id := uuid.New().String()
 			last := store.Completed
 			if rng.IntN(4) == 0 {
 				last = store.ComputeStarted

@@ -9,8 +9,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+	"uuid"
 
-	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 
 	"github.com/intentlog/intentlog/internal/fluss/flusstest"
@@ -93,8 +93,8 @@ func newTable(t *testing.T, bootstrap string, o flussstore.Options) flussstore.O
 	o.Create = true
 	o.Replicas = cmp.Or(o.Replicas, 1)
 	flusstest.RetryMissedTables(t, func() error {
-		o.Database = "d" + uuid.NewString()[:8]
-		o.Table = "t" + uuid.NewString()[:8]
+		o.Database = "d" + uuid.New().String()[:8]
+		o.Table = "t" + uuid.New().String()[:8]
 		st, err := flussstore.OpenUnchecked(t.Context(), bootstrap, &o)
 		if err != nil {
 			return err

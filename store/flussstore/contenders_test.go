@@ -7,8 +7,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"uuid"
 
-	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 
 	"github.com/intentlog/intentlog/internal/ids"
@@ -38,7 +38,7 @@ func (c *contenders) write(ctx context.Context, st *Store, calls int) {
 			continue
 		}
 		attempt := int32(1)
-		id := uuid.NewString()
+		id := uuid.New().String()
 		if h.Events > 0 {
 			attempt = h.Records[h.Events-1].Attempt + 1
 		}

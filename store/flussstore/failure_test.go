@@ -7,8 +7,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+	"uuid"
 
-	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 
 	"github.com/intentlog/intentlog/internal/fluss/flusstest"
@@ -21,7 +21,7 @@ import (
 func createLog(t *testing.T, cluster *flusstest.Cluster, o *Options) (st *Store) {
 	t.Helper()
 	flusstest.RetryMissedTables(t, func() (err error) {
-		o.Table = "t" + uuid.NewString()[:13]
+		o.Table = "t" + uuid.New().String()[:13]
 		create := *o
 		create.Create = true
 		st, err = Open(t.Context(), cluster.Bootstrap(), &create)

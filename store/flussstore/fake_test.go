@@ -5,8 +5,8 @@ import (
 	"sync"
 	"testing"
 	"testing/synctest"
+	"uuid"
 
-	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 
 	"github.com/intentlog/intentlog/internal/fluss"
@@ -72,7 +72,7 @@ var jobsByBucket = sync.OnceValue(func() (jobs [2][]string) {
 func call(job string, after store.Head, types ...string) []store.Event {
 	events := make([]store.Event, 1+len(types))
 	attempt := after.Events + 1
-	id := uuid.NewString()
+	id := uuid.New().String()
 	for i, typ := range append([]string{store.Started}, types...) {
 		step := after.Events + int32(i) + 1
 		events[i] = store.Event{

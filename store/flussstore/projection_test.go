@@ -3,8 +3,8 @@ package flussstore_test
 import (
 	"fmt"
 	"testing"
+	"uuid"
 
-	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 
 	"github.com/intentlog/intentlog/internal/fluss/flusstest"
@@ -39,7 +39,7 @@ func TestProjectionOnFluss(t *testing.T) {
 	var st *flussstore.Store
 	var sink *flussstore.Projection
 	flusstest.RetryMissedTables(t, func() (err error) {
-		o := flussstore.Options{Database: "p" + uuid.NewString()[:8], Create: true, Replicas: 1}
+		o := flussstore.Options{Database: "p" + uuid.New().String()[:8], Create: true, Replicas: 1}
 		st, err = flussstore.Open(t.Context(), c.Bootstrap(), &o)
 		if err != nil {
 			return err

@@ -6,8 +6,8 @@ import (
 	"log/slog"
 	"strings"
 	"testing"
+	"uuid"
 
-	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/proto"
 
@@ -81,7 +81,7 @@ func TestDefaultReplicasSurviveKill(t *testing.T) {
 	}})
 	var o flussstore.Options
 	flusstest.RetryMissedTables(t, func() error {
-		o = flussstore.Options{Table: "t" + uuid.NewString()[:8], Create: true, Buckets: 3}
+		o = flussstore.Options{Table: "t" + uuid.New().String()[:8], Create: true, Buckets: 3}
 		st, err := flussstore.Open(t.Context(), cluster.Bootstrap(), &o)
 		if err != nil {
 			return err

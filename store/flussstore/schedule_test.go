@@ -9,8 +9,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+	"uuid"
 
-	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 
 	"github.com/intentlog/intentlog/internal/ids"
@@ -133,7 +133,7 @@ func (d *dueTest) append(st *Store, job string, x store.Index) {
 
 	step := h.Events + 1
 	_, err = st.Append(d.t.Context(), job, h.Head, []store.Event{{
-		JobID: job, EventID: ids.Event(job, step, uuid.NewString(), step), Attempt: step, Step: step,
+		JobID: job, EventID: ids.Event(job, step, uuid.New().String(), step), Attempt: step, Step: step,
 		Type: store.Started, Detail: string(detail),
 	}}, x)
 	require.NoError(d.t, err)

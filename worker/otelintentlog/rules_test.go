@@ -16,7 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 	exporter "go.opentelemetry.io/otel/exporters/prometheus"
 	"go.opentelemetry.io/otel/sdk/metric"
-	"go.yaml.in/yaml/v3"
+	"go.yaml.in/yaml/v4"
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/internal/test/testenv"

@@ -1,12 +1,10 @@
 package wire_test
 
 import (
-	"go/version"
 	"io"
 	"net"
 	"net/http"
 	"net/http/httptrace"
-	"runtime"
 	"strings"
 	"testing"
 	"time"
@@ -18,7 +16,7 @@ import (
 )
 
 // TestResend runs each fault twice: with a plain http.Transport, which sends the
-// request twice, and with [Begin].
+// request twice over HTTP/1, and with [Begin].
 func TestResend(t *testing.T) {
 	dies := func(whole bool) func(w *world) string {
 		return func(w *world) string {
@@ -59,14 +57,14 @@ func TestResend(t *testing.T) {
 		{"http2/body, PROTOCOL_ERROR", protocolError, body},
 		{"http2/no body, PROTOCOL_ERROR", protocolError, empty("Idempotency-Key")},
 	} {
-		t.Run(row.name+"/net_http alone sends twice", func(t *testing.T) {
+		t.Run(row.name+"/net_http alone", func(t *testing.T) {
 			w := newWorld(t)
 			tr := w.transport()
 			base := row.server(w)
 			w.warm(tr, base)
 			resp, err := tr.RoundTrip(row.request(w, base))
-			if strings.HasPrefix(row.name, "http2") && version.Compare(runtime.Version(), "go1.27") >= 0 {
-				require.ErrorContains(t, err, "PROTOCOL_ERROR", "since Go 1.27, net/http doesn't retry this")
+			if strings.HasPrefix(row.name, "http2") {
+				require.ErrorContains(t, err, "PROTOCOL_ERROR", "net/http doesn't retry this")
 				return
 			}
 			require.NoError(t, err)

@@ -1,6 +1,6 @@
 module github.com/intentlog/intentlog/internal/test/arrowgo
 
-go 1.26.0
+go 1.27.0
 
 require (
 	github.com/apache/arrow-go/v18 v18.9.0
@@ -12,7 +12,7 @@ require (
 require (
 	github.com/goccy/go-json v0.12.0 // indirect
 	github.com/google/flatbuffers v25.12.19+incompatible // indirect
-	github.com/klauspost/compress v1.21.0 // indirect
+	github.com/klauspost/compress v1.21.1 // indirect
 	github.com/klauspost/cpuid/v2 v2.4.2 // indirect
 	github.com/pierrec/lz4/v4 v4.2.1 // indirect
 	github.com/zeebo/xxh3 v1.1.0 // indirect

@@ -11,8 +11,7 @@ import (
 	"strconv"
 	"strings"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
@@ -149,7 +148,7 @@ func callOf(job string) []store.Event {
 
 // sample holds the details that all calls share, so that encoding them isn't measured.
 var sample = func() (s struct{ call, claim, request, digest, beforeAction, afterAction string }) {
-	s.call = uuid.NewString()
+	s.call = uuid.New().String()
 	s.digest = intent.Digest(payload)
 	s.claim, _ = history.Encode(history.Claim{Worker: "bench", Incarnation: s.call})
 	s.request, _ = history.Request{Intent: intent.POST("bank", "/payments", payload)}.Encode()

@@ -10,8 +10,8 @@ import (
 	"net/http"
 	"os"
 	"sync/atomic"
+	"uuid"
 
-	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 	_ "github.com/jackc/pgx/v5/stdlib" // the driver for a table on PostgreSQL
 
@@ -39,7 +39,7 @@ type library struct {
 
 func (b *library) newJob() string {
 	if b.randomIDs {
-		return uuid.NewString()
+		return uuid.New().String()
 	}
 	return fmt.Sprintf("job-%010d", b.jobs.Add(1))
 }

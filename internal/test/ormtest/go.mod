@@ -1,6 +1,6 @@
 module github.com/intentlog/intentlog/internal/test/ormtest
 
-go 1.26.0
+go 1.27.0
 
 replace github.com/intentlog/intentlog => ../../..
 
@@ -18,7 +18,6 @@ require (
 
 require (
 	github.com/google/uuid v1.6.0 // indirect
-	github.com/gowebpki/jcs v1.0.2 // indirect
 	github.com/jackc/pgpassfile v1.0.0 // indirect
 	github.com/jackc/pgservicefile v0.0.0-20240606120523-5a60cdf6a761 // indirect
 	github.com/jackc/puddle/v2 v2.2.4 // indirect

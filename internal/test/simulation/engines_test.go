@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"testing"
 	"time"
+	"uuid"
 
-	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 
 	"github.com/intentlog/intentlog/internal/engine"
@@ -42,7 +42,7 @@ func (w *world) process(worker string, dies bool) *process {
 	}
 	require.NoError(w, svc.HTTP.Check())
 	p.Engine = engine.New(p.log, engine.Options{
-		Worker: worker, Incarnation: uuid.NewString(),
+		Worker: worker, Incarnation: uuid.New().String(),
 		Lifetime: engine.Lifetime{Open: w.running, Requests: w.running, Log: w.running},
 		Services: func(context.Context, string) (*engine.Service, error) {
 			if w.chance(20) { // the process freezes
