@@ -32,7 +32,7 @@ func Example_outcomes() {
 
 	fmt.Println(describe(&intentlog.RejectedError{Action: "order-1729/charge", Reason: receipt.ReasonRejected}))
 	fmt.Println(describe(&intentlog.PendingError{Action: "order-1730/charge"}))
-	fmt.Println(describe(&intentlog.HeldError{Hold: intentlog.Hold{Reason: receipt.ReasonKeyExpired}}))
+	fmt.Println(describe(&intentlog.HeldError{Reason: receipt.ReasonKeyExpired}))
 	fmt.Println(describe(errors.Join(intent.ErrInvalid, intentlog.ErrNoEffect)))
 	// Output:
 	// not paid; try another card

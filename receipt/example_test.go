@@ -141,7 +141,7 @@ func ExampleContract_Check() {
 // Pass the results of Worker.Do to As.
 func ExampleAs() {
 	do := func() (*receipt.Receipt, error) { // like Worker.Do
-		return &receipt.Receipt{Response: receipt.Response{StatusCode: 201, Body: []byte(`{"id":"ch_1","amount":1799}`)}}, nil
+		return &receipt.Receipt{StatusCode: 201, Body: []byte(`{"id":"ch_1","amount":1799}`)}, nil
 	}
 	charge, err := receipt.As[struct {
 		ID     string

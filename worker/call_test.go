@@ -865,7 +865,7 @@ func TestCallFunctionReturned(t *testing.T) {
 	})
 	runBubble(t, "context_ends_after_success", func(t *testing.T) {
 		w, _ := slowStream(t)
-		for _, job := range strings.Split("abcdefghijklmnopqrst", "") { // a select chooses at random
+		for job := range strings.SplitSeq("abcdefghijklmnopqrst", "") { // a select chooses at random
 			ctx, cancel := context.WithCancel(t.Context())
 			require.NoError(t, w.Call(ctx, job, "chat", anyPOST, func(ctx context.Context) error {
 				defer cancel()

@@ -476,8 +476,7 @@ func testJobWaits(t *testing.T, doubt intentlog.InDoubt) {
 		_, err := j.Do(ctx, "last", pay(3))
 		return err
 	})
-	time.Sleep(time.Minute)
-	synctest.Wait()
+	synctest.Sleep(time.Minute)
 	require.Equal(t, 1, svc.effectCount("order/mail"))
 	require.NoError(t, err)
 }

@@ -37,9 +37,8 @@ type flussAddress struct{ userinfo, hosts, table, query string }
 func splitFlussAddress(text string) flussAddress {
 	var a flussAddress
 	text, a.query, _ = strings.Cut(strings.TrimPrefix(text, "fluss://"), "?")
-	if at := strings.LastIndexByte(text, '@'); at >= 0 {
-		a.userinfo = text[:at]
-		text = text[at+1:]
+	if userinfo, rest, ok := strings.CutLast(text, "@"); ok {
+		a.userinfo, text = userinfo, rest
 	}
 	a.hosts, a.table, _ = strings.Cut(text, "/")
 	return a

@@ -211,8 +211,7 @@ func TestCancelAfterWorkerWasKilled(t *testing.T) {
 			run(context.Background(), strings.Fields("cancel --target mail --log "+m.path+goAhead(dryRun)), &out, &out)
 			done <- out.String()
 		}()
-		time.Sleep(time.Second)
-		synctest.Wait()
+		synctest.Sleep(time.Second)
 		require.Contains(t, m.ok("trace "+queued[0]), "Canceled")
 
 		require.Regexp(t, "Waiting for the workers .*\n2 requests canceled, 260 stopped.\n", <-done)

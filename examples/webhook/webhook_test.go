@@ -473,7 +473,7 @@ func TestBrokenSubscribersOnTheSameHost(t *testing.T) {
 }
 
 func TestPublicTransport(t *testing.T) {
-	for _, ip := range strings.Fields(`127.0.0.1 10.0.0.1 172.16.0.1 192.168.0.1 169.254.169.254 100.100.100.200
+	for ip := range strings.FieldsSeq(`127.0.0.1 10.0.0.1 172.16.0.1 192.168.0.1 169.254.169.254 100.100.100.200
 		0.0.0.0 0.0.0.1 192.0.0.192 198.18.0.1 224.0.0.1 240.0.0.1 255.255.255.255
 		:: ::1 fe80::1%eth0 fd00:ec2::254 fec0::1%eth0 ff02::1 ::ffff:127.0.0.1 ::ffff:100.64.0.1
 		::10.0.0.1 64:ff9b::10.0.0.1 64:ff9b:1::1 2001::1 2002:a00:1::`) {

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"mime"
 	"net/http"
 	"slices"
@@ -180,9 +181,7 @@ func Own(c receipt.Contract, client *http.Client, req *http.Request, r receipt.R
 			header[name] = values
 		}
 	}
-	for name, values := range r.Intent.Header {
-		header[name] = values
-	}
+	maps.Copy(header, r.Intent.Header)
 	if respellsJSON(req.Header, r.Intent) {
 		header.Set("Content-Type", req.Header.Get("Content-Type"))
 	}

@@ -137,15 +137,11 @@ func Owner(event, job string, attempt, step int32) (owner string, ok bool) {
 		return "", false
 	}
 
-	rest = rest[1:]
-	slash := strings.LastIndexByte(rest, '/')
-	if slash < 0 {
+	owner, rest, _ = strings.CutLast(rest[1:], "/")
+	if tail, ok := cutNumber(rest, step); !ok || tail != "" || !isUUID(owner) {
 		return "", false
 	}
-	if tail, ok := cutNumber(rest[slash+1:], step); !ok || tail != "" || !isUUID(rest[:slash]) {
-		return "", false
-	}
-	return rest[:slash], true
+	return owner, true
 }
 
 // Job returns the job that an event ID belongs to. A job ID may contain slashes, so it is

@@ -55,8 +55,7 @@ func TestLineKeepsOrderAndClosesGaps(t *testing.T) {
 
 		giveUp()
 		for _, want := range []int{1, 3, 5, 7, 9} {
-			time.Sleep(time.Second)
-			synctest.Wait()
+			synctest.Sleep(time.Second)
 			require.Len(t, admitted, 1)
 			require.Equal(t, want, <-admitted)
 		}
@@ -78,8 +77,7 @@ func TestLookupsAreNeverRefused(t *testing.T) {
 			go func() { results <- l.AwaitLookup(t.Context()) }()
 		}
 
-		time.Sleep(30 * time.Second)
-		synctest.Wait()
+		synctest.Sleep(30 * time.Second)
 		require.Len(t, results, 31)
 		require.Zero(t, delayOf(t, l, post("/a")), "requests have their own line")
 		for range cap(results) {

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"html"
 	"io"
+	"maps"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
@@ -74,9 +75,7 @@ func filled(t *testing.T, n int) *bareLog {
 // all is a form about all 20 holds of the bank.
 func all(more url.Values) url.Values {
 	form := url.Values{"target": {"bank"}, "scope": {"all"}, "shown": {"20"}, "count": {"20"}, "until": {strconv.FormatInt(time.Now().Add(time.Minute).UnixMilli(), 10)}}
-	for name, value := range more {
-		form[name] = value
-	}
+	maps.Copy(form, more)
 	return form
 }
 

@@ -202,7 +202,7 @@ func alwaysResponse(receipt.Request, []byte) bool { return true }
 // found returns a receipt for an object that a lookup has found.
 func found(object []byte) *receipt.Receipt {
 	header := http.Header{"Content-Type": {"application/json"}}
-	return &receipt.Receipt{Response: receipt.Response{StatusCode: http.StatusOK, Header: header, Body: object}}
+	return &receipt.Receipt{StatusCode: http.StatusOK, Header: header, Body: object}
 }
 
 // containsAny reports whether text contains one of the phrases.

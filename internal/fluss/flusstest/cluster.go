@@ -18,6 +18,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -247,8 +248,8 @@ func (c *Cluster) Close() {
 			s.Kill()
 		}
 	}
-	for i := len(c.release) - 1; i >= 0; i-- {
-		c.release[i]()
+	for _, release := range slices.Backward(c.release) {
+		release()
 	}
 	c.release = nil
 }

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"sync"
 	"time"
@@ -193,8 +194,8 @@ func (c *Cluster) Close() {
 		}
 	}
 	c.http.CloseIdleConnections()
-	for i := len(c.release) - 1; i >= 0; i-- {
-		c.release[i]()
+	for _, release := range slices.Backward(c.release) {
+		release()
 	}
 	c.release = nil
 }

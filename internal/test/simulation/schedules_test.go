@@ -101,8 +101,7 @@ func TestLateUnsentAppend(t *testing.T) {
 		_, _ = first.Do(t.Context(), "order-1", charge)
 		time.Sleep(2 * time.Hour)
 		go first.Do(t.Context(), "order-1", charge)
-		time.Sleep(time.Minute)
-		synctest.Wait()
+		synctest.Sleep(time.Minute)
 		require.True(t, late)
 		second := newEngine(log, "second", contract, nothing, func() (*receipt.Receipt, error) {
 			effects++
