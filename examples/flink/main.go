@@ -1,5 +1,5 @@
 // Command flink queries an intent log with Flink SQL. It starts temporary Fluss and Flink clusters,
-// so it needs Java 17, and Maven to download them the first time:
+// so it needs Java 25, and Maven to download them the first time:
 //
 //	go run ./examples/flink
 //

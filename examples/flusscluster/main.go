@@ -1,5 +1,5 @@
 // Command flusscluster runs a local Fluss cluster for trying the examples, until it is
-// interrupted. It needs Java 17 and, the first time, Maven. Its data is temporary.
+// interrupted. It needs Java 25 and, the first time, Maven. Its data is temporary.
 //
 //	go run ./examples/flusscluster
 package main

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
@@ -50,14 +49,12 @@ func TestOtherClients(t *testing.T) {
 		require.Equal(t, want, eventsOf(t, out))
 	})
 	t.Run("python", func(t *testing.T) {
-		var client string
+		var cmd *exec.Cmd
 		testenv.Feature(t, testenv.PyFluss, func() (err error) {
-			client, err = interop.Python(t.Context())
+			cmd, err = interop.Python(t.Context(), filepath.Join(programs, "read.py"),
+				c.Bootstrap(), o.Database, o.Table, fmt.Sprint(1+len(want))) // A row begins the bucket.
 			return err
 		})
-		cmd := exec.CommandContext(t.Context(), "python3", filepath.Join(programs, "read.py"),
-			c.Bootstrap(), o.Database, o.Table, fmt.Sprint(1+len(want))) // A row begins the bucket.
-		cmd.Env = append(os.Environ(), "PYTHONPATH="+client)
 		var stderr bytes.Buffer
 		cmd.Stderr = &stderr
 		out, err := cmd.Output()

@@ -1,7 +1,7 @@
 <?xml version="1.0" encoding="UTF-8"?>
 <!-- What a Fluss server needs beside its own jars for a lakehouse of Apache Paimon on a file system.
      The plugin itself is taken whole, since its POM names a parent that is not published.
-     Paimon wants Hadoop's classes even there, and these want those of log4j. -->
+     Paimon wants Hadoop's classes even there. Older versions of Hadoop fail on Java 25. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>intentlog</groupId>
@@ -18,17 +18,9 @@
       </exclusions>
     </dependency>
     <dependency>
-      <groupId>org.apache.flink</groupId>
-      <artifactId>flink-shaded-hadoop-2-uber</artifactId>
-      <version>2.8.3-10.0</version>
-      <exclusions>
-        <exclusion><groupId>*</groupId><artifactId>*</artifactId></exclusion>
-      </exclusions>
-    </dependency>
-    <dependency>
-      <groupId>ch.qos.reload4j</groupId>
-      <artifactId>reload4j</artifactId>
-      <version>1.2.25</version>
+      <groupId>org.apache.hadoop</groupId>
+      <artifactId>hadoop-client-runtime</artifactId>
+      <version>3.5.0</version>
     </dependency>
   </dependencies>
 </project>

@@ -1,6 +1,6 @@
 <?xml version="1.0" encoding="UTF-8"?>
 <!-- What Flink needs to read a lakehouse of Apache Paimon, beside the jars that are taken whole: see lake.go.
-     Paimon wants Hadoop's classes even on a file system, and these want those of log4j. -->
+     Paimon wants Hadoop's classes even on a file system. Older versions of Hadoop fail on Java 25. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>intentlog</groupId>
@@ -9,12 +9,9 @@
   <packaging>pom</packaging>
   <dependencies>
     <dependency>
-      <groupId>org.apache.flink</groupId>
-      <artifactId>flink-shaded-hadoop-2-uber</artifactId>
-      <version>2.8.3-10.0</version>
-      <exclusions>
-        <exclusion><groupId>*</groupId><artifactId>*</artifactId></exclusion>
-      </exclusions>
+      <groupId>org.apache.hadoop</groupId>
+      <artifactId>hadoop-client-runtime</artifactId>
+      <version>3.5.0</version>
     </dependency>
     <dependency>
       <groupId>org.apache.flink</groupId>
@@ -23,11 +20,6 @@
       <exclusions>
         <exclusion><groupId>*</groupId><artifactId>*</artifactId></exclusion>
       </exclusions>
-    </dependency>
-    <dependency>
-      <groupId>ch.qos.reload4j</groupId>
-      <artifactId>reload4j</artifactId>
-      <version>1.2.25</version>
     </dependency>
   </dependencies>
 </project>

@@ -52,6 +52,7 @@
       <artifactId>flink-json</artifactId>
       <version>${flink.version}</version>
     </dependency>
+    <!-- The jars of Fluss contain the API of SLF4J 1.7, which version 2 doesn't bind to. -->
     <dependency>
       <groupId>org.slf4j</groupId>
       <artifactId>slf4j-simple</artifactId>

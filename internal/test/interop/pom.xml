@@ -8,6 +8,7 @@
   <version>1</version>
   <packaging>pom</packaging>
   <dependencies>
+    <!-- The jars of Fluss contain the API of SLF4J 1.7, which version 2 doesn't bind to. -->
     <dependency>
       <groupId>org.slf4j</groupId>
       <artifactId>slf4j-simple</artifactId>

@@ -29,6 +29,10 @@ type Bundle struct {
 	Standalone []string
 }
 
+// plugin downloads the jars. Version 3.11 fails for a jar whose POM it can't read, which
+// [Bundle.Standalone] has to allow.
+const plugin = "org.apache.maven.plugins:maven-dependency-plugin:3.10.0"
+
 // ErrNotFetched reports that a bundle's jars are not in the cache.
 var ErrNotFetched = errors.New("jars are not in the cache")
 
@@ -115,12 +119,12 @@ func (b Bundle) Fetch(ctx context.Context) (string, error) {
 	if err := os.WriteFile(pom, b.POM, 0o644); err != nil {
 		return "", err
 	}
-	goals := [][]string{{"dependency:copy-dependencies", "-DincludeScope=runtime"}}
+	goals := [][]string{{plugin + ":copy-dependencies", "-DincludeScope=runtime"}}
 	for i, jar := range b.Standalone { // Maven can fetch only one per run
 		if i > 0 {
 			goals = append(goals, nil)
 		}
-		goals[i] = append(goals[i], "dependency:copy", "-Dartifact="+jar)
+		goals[i] = append(goals[i], plugin+":copy", "-Dartifact="+jar)
 	}
 	args := []string{"-B", "-q", "-Dstyle.color=never", "-f", pom, "-DoutputDirectory=" + lib}
 	for _, p := range b.Properties {

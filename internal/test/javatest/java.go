@@ -10,10 +10,10 @@ import (
 )
 
 // MinVersion is the oldest supported version of Java.
-const MinVersion = 17
+const MinVersion = 25
 
 // ErrNoJava reports that no Java of at least [MinVersion] is installed.
-var ErrNoJava = errors.New("found no Java 17 or newer in PATH; install it (on Debian: apt-get install openjdk-17-jdk-headless)")
+var ErrNoJava = errors.New("found no Java 25 or newer in PATH; install it (on Debian 13: apt-get install openjdk-25-jdk-headless)")
 
 // ErrNoMaven reports that jars are not in the cache and there is no Maven to fetch them.
 var ErrNoMaven = errors.New("mvn is needed to download jars, but is not in PATH; install it (on Debian: apt-get install maven)")

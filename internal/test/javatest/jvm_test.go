@@ -30,7 +30,7 @@ func requireJava(t *testing.T) {
 func source(t *testing.T, body string) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "Probe.java")
-	text := "public class Probe { public static void main(String[] args) throws Exception { " + body + " } }"
+	text := "void main(String[] args) throws Exception { " + body + " }"
 	require.NoError(t, os.WriteFile(path, []byte(text), 0o644))
 	return path
 }

@@ -42,7 +42,7 @@ const (
 	Fluss    Name = "fluss"    // a real Fluss cluster, started from Maven jars
 	Flink    Name = "flink"    // a real Flink cluster, started from Maven jars
 	Java     Name = "java"     // a Java runtime and Maven, for programs that use the official clients
-	PyFluss  Name = "pyfluss"  // the official Python client of Fluss
+	PyFluss  Name = "pyfluss"  // the official Python client of Fluss, and python3.12
 	Python   Name = "python"   // python3 with the packages requests and psycopg2
 	Postgres Name = "postgres" // a PostgreSQL server
 	Locales  Name = "locales"  // English and Turkish for PostgreSQL, from the system or from ICU
