@@ -16,7 +16,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/sqs"
 	"github.com/aws/aws-sdk-go-v2/service/sts"
 	"github.com/bradleyfalzon/ghinstallation/v2"
-	"github.com/google/go-github/v88/github"
+	"github.com/google/go-github/v93/github"
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/receipt"
@@ -68,7 +68,7 @@ func githubAppClient(below bool) client {
 		if err != nil {
 			return "", err
 		}
-		issue, _, err := c.Issues.Create(ctx, "o", "r", &github.IssueRequest{Title: github.Ptr("It broke"), Body: github.Ptr("Seen by " + job + "/" + name)})
+		issue, _, err := c.Issues.Create(ctx, "o", "r", github.CreateIssueRequest{Title: "It broke", Body: new("Seen by " + job + "/" + name)})
 		if err != nil {
 			return "", err
 		}

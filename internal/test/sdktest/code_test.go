@@ -10,9 +10,9 @@ import (
 	"github.com/Khan/genqlient/graphql"
 	"github.com/anthropics/anthropic-sdk-go"
 	anthropicoption "github.com/anthropics/anthropic-sdk-go/option"
-	"github.com/google/go-github/v88/github"
-	"github.com/openai/openai-go/v3"
-	"github.com/openai/openai-go/v3/option"
+	"github.com/google/go-github/v93/github"
+	"github.com/openai/openai-go/v4"
+	"github.com/openai/openai-go/v4/option"
 	"github.com/vektah/gqlparser/v2/gqlerror"
 
 	"github.com/intentlog/intentlog"
@@ -58,8 +58,8 @@ func githubClient() client {
 			if err != nil {
 				return "", err
 			}
-			issue, _, err := c.Issues.Create(ctx, "o", "r", &github.IssueRequest{
-				Title: github.Ptr("It broke"), Body: github.Ptr("Seen by " + job + "/" + name),
+			issue, _, err := c.Issues.Create(ctx, "o", "r", github.CreateIssueRequest{
+				Title: "It broke", Body: new("Seen by " + job + "/" + name),
 			})
 			if err != nil {
 				return "", err

@@ -5,8 +5,8 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/mailgun/mailgun-go/v4"
-	"github.com/resend/resend-go/v2"
+	"github.com/mailgun/mailgun-go/v5"
+	"github.com/resend/resend-go/v3"
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/receipt"
@@ -48,16 +48,16 @@ func resendClient() client {
 	}
 }
 
-func setupMailgun(w *worker.Worker) *mailgun.MailgunImpl {
-	mg := mailgun.NewMailgun("example.com", "key-test")
-	mg.SetClient(w.Client())
+func setupMailgun(w *worker.Worker) *mailgun.Client {
+	mg := mailgun.NewMailgun("key-test")
+	mg.SetHTTPClient(w.Client())
 	return mg
 }
 
 // mailgunClient uses a new multipart boundary for each request.
 func mailgunClient() client {
 	return client{
-		name: "mailgun-go", pattern: "POST /{domain}/messages",
+		name: "mailgun-go", pattern: "POST /v3/{domain}/messages",
 		target: intentlog.Target{
 			Base: mailgun.APIBase, Auth: intentlog.BasicAuth("api", "key-test"),
 			Contract: receipt.Contract{HTTP: receipt.HTTP{KeyHeader: "-", FinalStatuses: []int{400}}},
@@ -74,10 +74,10 @@ func mailgunClient() client {
 		},
 		do: func(ctx context.Context, w *worker.Worker) (string, error) {
 			mg := setupMailgun(w)
-			m := mailgun.NewMessage("a@example.com", "Shipped", "On its way.", "b@example.com")
+			m := mailgun.NewMessage("example.com", "a@example.com", "Shipped", "On its way.", "b@example.com")
 			m.AddBufferAttachment("invoice.txt", []byte("17.99"))
-			_, id, err := mg.Send(ctx, m)
-			return id, err
+			sent, err := mg.Send(ctx, m)
+			return sent.ID, err
 		},
 		own: isA[*mailgun.UnexpectedResponseError],
 	}

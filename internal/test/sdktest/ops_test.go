@@ -25,7 +25,7 @@ import (
 // The worker's client replaces that of rest.HTTPClientFor, so put the cluster's
 // certificates in Target.Transport and its token in Target.Auth.
 func setupKube(w *worker.Worker) (*typedcorev1.CoreV1Client, error) {
-	config := &rest.Config{Host: "https://kube.example", ContentConfig: rest.ContentConfig{ContentType: "application/json"}}
+	config := &rest.Config{Host: "https://kube.example", ContentType: "application/json"}
 	return typedcorev1.NewForConfigAndClient(config, w.Client())
 }
 
@@ -59,7 +59,7 @@ func kubeClient() client {
 			if err != nil {
 				return "", err
 			}
-			made, err := c.ConfigMaps("shop").Create(ctx, &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Name: "order-1"}, Data: map[string]string{"item": "1"}}, metav1.CreateOptions{})
+			made, err := c.ConfigMaps("shop").Create(ctx, &corev1.ConfigMap{Name: "order-1", Data: map[string]string{"item": "1"}}, metav1.CreateOptions{})
 			if err != nil {
 				return "", err
 			}

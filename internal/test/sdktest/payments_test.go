@@ -7,7 +7,7 @@ import (
 	"net/http"
 
 	"github.com/plutov/paypal/v4"
-	stripe "github.com/stripe/stripe-go/v85"
+	stripe "github.com/stripe/stripe-go/v87"
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/receipt/provider"
@@ -38,7 +38,7 @@ func stripeClient() client {
 		},
 		do: func(ctx context.Context, w *worker.Worker) (string, error) {
 			pi, err := setupStripe(w).V1PaymentIntents.Create(ctx, &stripe.PaymentIntentCreateParams{
-				Amount: stripe.Int64(1799), Currency: stripe.String("eur"), Confirm: stripe.Bool(true),
+				Amount: stripe.Int64(1799), Currency: stripe.String("eur"), Confirm: new(true),
 			})
 			if err != nil {
 				return "", err

@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"time"
 
-	"connectrpc.com/connect"
+	"connectrpc.com/connect/v2"
+	"connectrpc.com/connect/v2/connecthttp"
 	"google.golang.org/protobuf/types/known/structpb"
 
 	"github.com/intentlog/intentlog"
@@ -17,38 +19,45 @@ import (
 
 type message = structpb.Struct
 
-const procedure = "/shop.v1.Orders/Create"
+// The service's methods, as generated code describes them.
+var (
+	createOrder  = connect.Spec{Procedure: "/shop.v1.Orders/Create", StreamType: connect.StreamTypeUnary}
+	createOrders = connect.Spec{Procedure: "/shop.v1.Orders/CreateAll", StreamType: connect.StreamTypeServer}
+)
 
-func setupConnect(w *worker.Worker, opts ...connect.ClientOption) *connect.Client[message, message] {
-	return connect.NewClient[message, message](w.Client(), shop+procedure, opts...)
+func setupConnect(w *worker.Worker, opts ...connecthttp.Option) *connect.Client {
+	return connect.NewClient(connecthttp.NewTransport(w.Client(), shop, opts...))
 }
 
 // connectClient is a client generated from protobuf, by the Connect protocol or, with
-// connect.WithGRPC, by gRPC. The service is a handler of the same library.
+// connecthttp.WithGRPC, by gRPC. The service is a handler of the same library.
 func connectClient(byGRPC bool) client {
 	name := "connect"
-	opts := []connect.ClientOption{}
+	opts := []connecthttp.Option{}
 	if byGRPC {
 		name = "connect over gRPC"
-		opts = append(opts, connect.WithGRPC())
+		opts = append(opts, connecthttp.WithGRPC())
 	}
 	text := func(m *message, field string) string { return m.GetFields()[field].GetStringValue() }
 	say := func(w http.ResponseWriter, r *http.Request, id, pad string, err error) {
-		if r.URL.Path != procedure {
-			connect.NewServerStreamHandler(r.URL.Path, func(_ context.Context, _ *connect.Request[message], s *connect.ServerStream[message]) error {
-				for range 3 {
-					if err := s.Send(&message{}); err != nil {
-						return err
-					}
-				}
+		reply := func(_ context.Context, spec connect.Spec, s connect.ServerStream) error {
+			if err := s.Receive(&message{}); err != nil {
 				return err
-			}).ServeHTTP(w, r)
-			return
-		}
-		connect.NewUnaryHandler(procedure, func(context.Context, *connect.Request[message]) (*connect.Response[message], error) {
+			}
+			if err != nil {
+				return err
+			}
+			if spec.StreamType == connect.StreamTypeServer {
+				return errors.Join(s.Send(&message{}), s.Send(&message{}), s.Send(&message{}))
+			}
 			m, _ := structpb.NewStruct(map[string]any{"id": id, "note": pad})
-			return connect.NewResponse(m), err
-		}).ServeHTTP(w, r)
+			return s.Send(m)
+		}
+		server := connect.NewServer()
+		server.Register(connect.Method{Spec: createOrder, Handler: reply}, connect.Method{Spec: createOrders, Handler: reply})
+		mux := http.NewServeMux()
+		connecthttp.Mount(mux, server)
+		mux.ServeHTTP(w, r)
 	}
 	return client{
 		name: name, pattern: "POST /shop.v1.Orders/{method}", keys: true, http2: true, busyInDoubt: byGRPC,
@@ -58,32 +67,37 @@ func connectClient(byGRPC bool) client {
 				say(w, r, fmt.Sprintf("o%d", e.n), pad, nil)
 			},
 			refuse: func(w http.ResponseWriter, r *http.Request) {
-				say(w, r, "", "", connect.NewError(connect.CodeInvalidArgument, errors.New("sold out")))
+				say(w, r, "", "", connect.NewError(connect.CodeInvalidArgument, "sold out"))
 			},
 			busy: func(w http.ResponseWriter, r *http.Request) {
-				say(w, r, "", "", connect.NewError(connect.CodeResourceExhausted, errors.New("later")))
+				say(w, r, "", "", connect.NewError(connect.CodeResourceExhausted, "later"))
 			},
 			other: notFound,
 		},
 		do: func(ctx context.Context, w *worker.Worker) (string, error) {
 			item, _ := structpb.NewStruct(map[string]any{"item": 1})
-			resp, err := setupConnect(w, opts...).CallUnary(ctx, connect.NewRequest(item))
-			if err != nil {
+			var resp message
+			if err := setupConnect(w, opts...).CallUnary(ctx, createOrder, item, &resp); err != nil {
 				return "", err
 			}
-			return text(resp.Msg, "id"), nil
+			return text(&resp, "id"), nil
 		},
 		stream: func(ctx context.Context, w *worker.Worker) (n int, err error) {
-			c := connect.NewClient[message, message](w.Client(), shop+"/shop.v1.Orders/CreateAll", opts...)
-			s, err := c.CallServerStream(ctx, connect.NewRequest(&message{}))
+			s, err := setupConnect(w, opts...).CallServerStream(ctx, createOrders, &message{})
 			if err != nil {
 				return 0, err
 			}
 			defer s.Close()
-			for s.Receive() {
+			for {
+				err := s.Receive(&message{})
+				if err == io.EOF { // an error that wraps it would be a stream that was cut
+					return n, nil
+				}
+				if err != nil {
+					return n, err
+				}
 				n++
 			}
-			return n, s.Err()
 		},
 		own: func(err error) bool {
 			code := connect.CodeOf(err)

@@ -8,11 +8,12 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
-	stripe "github.com/stripe/stripe-go/v85"
+	stripe "github.com/stripe/stripe-go/v87"
 	"github.com/stripe/stripe-mock/embedded"
 	"github.com/stripe/stripe-mock/server"
 
@@ -81,7 +82,7 @@ func TestStripeMock(t *testing.T) {
 		require.ErrorAs(t, err, new(*intentlog.HeldError))
 	})
 	t.Run("not paid", func(t *testing.T) { // the sample requires a payment method, and has a last_payment_error
-		_, err := charge(ctx, open(), key, &stripe.PaymentIntentCreateParams{Amount: amount, Currency: eur, Confirm: stripe.Bool(true)})
+		_, err := charge(ctx, open(), key, &stripe.PaymentIntentCreateParams{Amount: amount, Currency: eur, Confirm: new(true)})
 		require.ErrorIs(t, err, intentlog.ErrNoEffect)
 	})
 	t.Run("payout", func(t *testing.T) { // the sample is in transit
@@ -135,6 +136,77 @@ func TestStripeMock(t *testing.T) {
 			require.ErrorIs(t, err, receipt.ReasonNoLookup, "the sample is not the request's object")
 		}
 	})
+}
+
+// Since v87.1, stripe-go retries after a 409, a 5xx or Stripe-Should-Retry. Its retries must carry
+// the action's key, and must not be sent where Stripe ignores keys.
+func TestStripeRetries(t *testing.T) {
+	create := func(ctx context.Context, sc *stripe.Client) error {
+		_, err := sc.V1Customers.Create(ctx, &stripe.CustomerCreateParams{Name: new("Ada")})
+		return err
+	}
+	remove := func(ctx context.Context, sc *stripe.Client) error {
+		_, err := sc.V1Customers.Delete(ctx, "cus_1", nil)
+		return err
+	}
+	const post, del = "POST /v1/customers", "DELETE /v1/customers/{id}"
+	const apiError, keyInUse = `{"type":"api_error"}`, `{"type":"invalid_request_error","code":"idempotency_key_in_use"}`
+
+	for _, c := range []struct {
+		name, pattern     string
+		do                func(context.Context, *stripe.Client) error
+		status            int
+		body, shouldRetry string
+		lasts             bool // otherwise the second request succeeds
+		sends             int
+		held              bool
+	}{
+		{"POST 409", post, create, 409, keyInUse, "", false, 2, false},
+		{"POST 503", post, create, 503, apiError, "true", false, 2, false},
+		{"POST lasting 503", post, create, 503, apiError, "true", true, 9, true}, // Target.MaxSends for each of the SDK's three tries
+		{"POST replayed 500", post, create, 500, apiError, "false", true, 3, true},
+		{"DELETE 500", del, remove, 500, apiError, "", false, 1, true},
+		{"DELETE 503", del, remove, 503, apiError, "true", false, 1, true},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			t.Parallel()
+
+			var keys []string
+			service := roundTripper(func(r *http.Request) (*http.Response, error) {
+				keys = append(keys, r.Header.Get("Idempotency-Key"))
+				w := httptest.NewRecorder()
+				w.Header().Set("Request-Id", "req_1")
+				if len(keys) > 1 && c.status == 500 && c.pattern == post {
+					w.Header().Set("Idempotent-Replayed", "true")
+				}
+				if len(keys) > 1 && !c.lasts {
+					respond(w, 200, `{"id":"cus_1","object":"customer"}`)
+					return w.Result(), nil
+				}
+				if c.shouldRetry != "" {
+					w.Header().Set("Stripe-Should-Retry", c.shouldRetry)
+				}
+				respond(w, c.status, `{"error":%s}`, c.body)
+				return w.Result(), nil
+			})
+			target := stripeClient().target
+			target.Transport = service
+			w := intenttest.Open(t, &worker.Options{Targets: intentlog.Targets{"service": target}})
+
+			err := w.Call(t.Context(), job, name, requestOf(c.pattern), func(ctx context.Context) error {
+				return c.do(ctx, setupStripe(w))
+			})
+			if c.held {
+				require.ErrorAs(t, err, new(*intentlog.HeldError))
+			} else {
+				require.NoError(t, err)
+			}
+			require.Len(t, keys, c.sends)
+			if c.pattern == post {
+				require.Equal(t, slices.Repeat([]string{job + "/" + name}, c.sends), keys)
+			}
+		})
+	}
 }
 
 // For each request with an effect in Stripe's OpenAPI file, the contract accepts the kinds of

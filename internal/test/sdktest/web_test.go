@@ -5,11 +5,13 @@ import (
 	"errors"
 	"io"
 	"net/http"
+	"net/url"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/elastic/go-elasticsearch/v7" // later versions take minutes to compile
+	"github.com/elastic/elastic-transport-go/v8/elastictransport"
+	"github.com/elastic/go-elasticsearch/v9/esapi"
 	"github.com/go-resty/resty/v2"
 	"github.com/hashicorp/go-retryablehttp"
 	"github.com/stretchr/testify/require"
@@ -197,10 +199,19 @@ func otelBelowClient() client {
 	return c
 }
 
-func setupElastic(w *worker.Worker) (*elasticsearch.Client, error) {
-	return elasticsearch.NewClient(elasticsearch.Config{
-		Addresses: []string{"https://search.example"}, APIKey: "test", Transport: w.Client().Transport, UseResponseCheckOnly: true,
-	})
+// This is the API and the transport that elasticsearch.New puts together. Its package also imports
+// the typed API, which takes minutes to compile. With it, pass elastictransport.WithTransport to
+// elasticsearch.WithTransportOptions.
+func setupElastic(w *worker.Worker) (*esapi.API, error) {
+	transport, err := elastictransport.NewClient(
+		elastictransport.WithURLs(&url.URL{Scheme: "https", Host: "search.example"}),
+		elastictransport.WithAPIKey("test"),
+		elastictransport.WithTransport(w.Client().Transport),
+	)
+	if err != nil {
+		return nil, err
+	}
+	return esapi.New(transport), nil
 }
 
 func elasticClient() client {
@@ -214,6 +225,11 @@ func elasticClient() client {
 			return 0, nil, err
 		}
 		defer resp.Body.Close()
+
+		// elasticsearch.Client checks this too, so a replayed response must have the header.
+		if !resp.IsError() && resp.Header.Get("X-Elastic-Product") != "Elasticsearch" {
+			return 0, nil, errors.New("the response is not from Elasticsearch")
+		}
 		body, err := io.ReadAll(resp.Body)
 		return resp.StatusCode, body, err
 	})
@@ -223,7 +239,7 @@ func elasticClient() client {
 	c.target.Auth = intentlog.HeaderAuth("Authorization", "APIKey test")
 	c.vendor.effect = nil
 	c.vendor.done = func(w http.ResponseWriter, _ *http.Request, e effect, pad string) {
-		w.Header().Set("X-Elastic-Product", "Elasticsearch") // the client refuses a response without it
+		w.Header().Set("X-Elastic-Product", "Elasticsearch")
 		respond(w, 201, `{"id":"%d","_id":"1","result":"created","note":%q}`, e.n, pad)
 	}
 	header := func(next func(http.ResponseWriter, *http.Request)) func(http.ResponseWriter, *http.Request) {
