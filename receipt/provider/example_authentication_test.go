@@ -24,7 +24,9 @@ import (
 func savedCardPayment(order, name string) url.Values {
 	return url.Values{
 		"amount": {"1799"}, "currency": {"eur"}, "confirm": {"true"}, "customer": {"cus_1"}, "payment_method": {"pm_1"},
-		"payment_method_types[]": {"card"}, "metadata[action]": {order + "/" + name},
+		"metadata[action]": {order + "/" + name},
+		// Stripe's older API versions call this payment_method_types.
+		"allowed_payment_method_types[]": {"card"},
 	}
 }
 
