@@ -38,7 +38,8 @@ func splitFlussAddress(text string) flussAddress {
 	var a flussAddress
 	text, a.query, _ = strings.Cut(strings.TrimPrefix(text, "fluss://"), "?")
 	if userinfo, rest, ok := strings.CutLast(text, "@"); ok {
-		a.userinfo, text = userinfo, rest
+		a.userinfo = userinfo
+		text = rest
 	}
 	a.hosts, a.table, _ = strings.Cut(text, "/")
 	return a
