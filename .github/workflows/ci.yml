@@ -10,19 +10,21 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 30
     steps:
-      - uses: actions/checkout@v4
-      - uses: actions/setup-go@v5
-        with: { go-version: 1.26.x }
+      - uses: actions/checkout@v7
+      - uses: actions/setup-go@v7
+        with: { go-version: 1.27.x }
       - run: go test -short ./...
   check:
     runs-on: ubuntu-24.04
     timeout-minutes: 90
     steps:
-      - uses: actions/checkout@v4
-      - uses: actions/setup-java@v4
-        with: { distribution: temurin, java-version: 17 }
-      - uses: actions/setup-go@v5
-        with: { go-version: 1.26.x }
+      - uses: actions/checkout@v7
+      - uses: actions/setup-java@v5
+        with: { distribution: temurin, java-version: 25 }
+      - uses: actions/setup-python@v6
+        with: { python-version: "3.15" }
+      - uses: actions/setup-go@v7
+        with: { go-version: 1.27.x }
       # Some tests mount file systems, so they need root. sudo resets the environment.
       - run: sudo env "PATH=$PATH" "JAVA_HOME=$JAVA_HOME" bash .ci/run
   embedded:
@@ -34,9 +36,9 @@ jobs:
     runs-on: ${{ matrix.os }}
     timeout-minutes: 30
     steps:
-      - uses: actions/checkout@v4
-      - uses: actions/setup-go@v5
-        with: { go-version: 1.26.x }
+      - uses: actions/checkout@v7
+      - uses: actions/setup-go@v7
+        with: { go-version: 1.27.x }
       - run: go vet ./...
       - run: go run ./examples/crash
       - run: go test . ./intent ./receipt/... ./recovery ./store ./store/memstore ./store/sqlitestore ./store/storetest ./worker ./cmd/...

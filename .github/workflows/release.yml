@@ -15,7 +15,7 @@ jobs:
       GH_TOKEN: ${{ github.token }}
       VERSION: ${{ inputs.version }}
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with: { fetch-depth: 0 }
       - name: Check that ci has passed for this commit of main
         run: |
@@ -27,8 +27,8 @@ jobs:
         run: |
           awk -v version="${VERSION#v}" '/^## / { here = $2 == version; next } here' CHANGELOG.md > notes.md
           grep -q '[^[:space:]]' notes.md || { echo "CHANGELOG.md has no section \"## ${VERSION#v}\""; exit 1; }
-      # The oldest supported Go would be reported for flaws that its later patches have fixed.
-      - uses: actions/setup-go@v5
+      # The version in go.mod would be reported for flaws that its later patches have fixed.
+      - uses: actions/setup-go@v7
         with: { go-version: stable }
       - name: Check for known vulnerabilities
         run: make vulnerabilities
