@@ -95,8 +95,9 @@ slow-modules:
 	@$(call each,$(slow_modules),go test -tags disable_grpc_modules -timeout 30m ./...)
 	go -C internal/test/drivertest test -tags intentlog_nosqlitedriver ./...
 
-# Tests other versions of PostgreSQL.
+# Tests the older release of Fluss, and other versions of PostgreSQL.
 versions:
+	INTENTLOG_FLUSS=0.9.1-incubating go test -timeout 30m ./internal/fluss/... ./store/flussstore
 	@test -n "$(OTHER_POSTGRES)" || echo "# skipped: OTHER_POSTGRES names no other version of PostgreSQL"
 	@set -e; for bin in $(OTHER_POSTGRES); do \
 		echo "# $$bin"; \

@@ -25,7 +25,7 @@ body:
     id: log
     attributes:
       label: Where is the log stored?
-      placeholder: SQLite on a Docker volume, PostgreSQL 17 behind PgBouncer, Fluss 0.9.1
+      placeholder: SQLite on a Docker volume, PostgreSQL 17 behind PgBouncer, Fluss 1.0.0
     validations:
       required: true
   - type: textarea

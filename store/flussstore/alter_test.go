@@ -169,6 +169,32 @@ func TestAlterPropertiesOnFluss(t *testing.T) {
 	requireEvents(t, mustOpen(t, c.Bootstrap(), o), "new", 1)
 }
 
+// The settings are those of "Adding retention to an existing log" in docs/fluss.md.
+func TestAlterTTLOnFluss(t *testing.T) {
+	if strings.HasPrefix(flusstest.Version, "0.") {
+		t.Skip("only Fluss 1.0 and later can change a TTL")
+	}
+	c := flusstest.SharedCluster(t)
+	admin := flusstest.NewAdmin(t, fluss.Options{Bootstrap: []string{c.Bootstrap()}})
+	log := newRealLog(t, c, flussstore.Options{})
+	o := log.options
+	path := fluss.Path{Database: o.Database, Table: o.Table}
+	checkpoints := fluss.Path{Database: o.Database, Table: fmt.Sprintf("%s_%d_checkpoints", o.Table, log.table(o.Table).Info().ID)}
+	st := log.open()
+	begin(t, st, "open")
+
+	admin.Set(path, "table.log.ttl", "90d")
+	st.RecheckProperties(t.Context())
+	require.ErrorIs(t, tryToBegin(t.Context(), st, "new"), flussstore.ErrUnfit, "the log has no retention yet")
+
+	admin.Set(path, "intentlog.retention", "720h")
+	admin.Set(checkpoints, "table.log.ttl", "90d")
+	o.Retention = 720 * time.Hour
+	restarted := mustOpen(t, c.Bootstrap(), o)
+	require.NoError(t, tryToBegin(t.Context(), restarted, "new"))
+	requireEvents(t, restarted, "open", 2)
+}
+
 func TestTTLSetWhileRunning(t *testing.T) {
 	withFake(t, flusstest.FakeOptions{}, func(t *testing.T, fake *flusstest.Fake) {
 		var logged errorLog

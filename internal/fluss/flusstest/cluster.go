@@ -30,16 +30,36 @@ import (
 	"github.com/intentlog/intentlog/internal/test/testenv"
 )
 
-// Version is the release of the Fluss servers that a [Cluster] runs.
-const Version = "0.9.1-incubating"
+// Version is the release of the Fluss servers that a [Cluster] runs. INTENTLOG_FLUSS selects another.
+var Version = cmp.Or(os.Getenv("INTENTLOG_FLUSS"), "1.0.0")
+
+// pluginVersion replaces Version in a cluster with a lakehouse or S3. Plugins must match the servers,
+// and so must the job of package flinktest that fills the lakehouse.
+const pluginVersion = "0.9.1-incubating"
 
 //go:embed cluster_pom.xml
 var clusterPOM []byte
 
-var clusterJars = javatest.Bundle{Name: "fluss-server", POM: clusterPOM, Properties: []string{"fluss.version=" + Version}}
+//go:embed cluster_lake_pom.xml
+var lakePOM []byte
 
-var s3Jars = javatest.Bundle{
-	Name: "fluss-s3", POM: clusterPOM, Properties: clusterJars.Properties, Standalone: []string{"org.apache.fluss:fluss-fs-s3:" + Version},
+// jars returns the servers' jars, and then those of their plugins.
+func (o ClusterOptions) jars() []javatest.Bundle {
+	version := Version
+	if o.Lake || o.S3 {
+		version = pluginVersion
+	}
+
+	server := javatest.Bundle{Name: "fluss-server", POM: clusterPOM, Properties: []string{"fluss.version=" + version}}
+	if o.S3 {
+		server.Standalone = []string{"org.apache.fluss:fluss-fs-s3:" + version}
+	}
+	if !o.Lake {
+		return []javatest.Bundle{server}
+	}
+
+	plugin := "org.apache.fluss:fluss-lake-" + cmp.Or(o.Config["datalake.format"], "paimon") + ":" + version
+	return []javatest.Bundle{server, {Name: "fluss-lake", POM: lakePOM, Standalone: []string{plugin}}}
 }
 
 // ClusterOptions configures a cluster. The zero value selects one tablet server, a replication
@@ -91,33 +111,18 @@ func StartCluster(ctx context.Context, o ClusterOptions) (*Cluster, error) {
 	o.TabletServers = max(o.TabletServers, 1)
 	o.ReplicationFactor = max(o.ReplicationFactor, 1)
 	o.MinISR = max(o.MinISR, 1)
-	classPath, err := clusterJars.Fetch(ctx)
-	if err != nil {
-		return nil, err
-	}
 
-	if jar := os.Getenv("INTENTLOG_FLUSS"); jar != "" { // another build of fluss-server
-		logging, _ := filepath.Glob(strings.TrimSuffix(classPath, "*") + "slf4j-*")
-		classPath = strings.Join(append(logging, jar), string(os.PathListSeparator))
-	}
-	var plugins []javatest.Bundle
-	if o.Lake {
-		plugins = append(plugins, o.lakeJars())
-	}
-	if o.S3 {
-		plugins = append(plugins, s3Jars)
-	}
-
-	for _, plugin := range plugins {
-		jars, err := plugin.Fetch(ctx)
+	var classPath []string
+	for _, bundle := range o.jars() {
+		jars, err := bundle.Fetch(ctx)
 		if err != nil {
 			return nil, err
 		}
-		classPath += string(os.PathListSeparator) + jars
+		classPath = append(classPath, jars)
 	}
 
 	c := &Cluster{}
-	if err := c.start(ctx, classPath, o); err != nil {
+	if err := c.start(ctx, strings.Join(classPath, string(os.PathListSeparator)), o); err != nil {
 		c.Close()
 		return nil, fmt.Errorf("start Fluss cluster: %w", err)
 	}
@@ -254,15 +259,6 @@ func (c *Cluster) Close() {
 	c.release = nil
 }
 
-//go:embed cluster_lake_pom.xml
-var lakePOM []byte
-
-// lakeJars returns the servers' plugin for the lakehouse, and the jars that it needs.
-func (o ClusterOptions) lakeJars() javatest.Bundle {
-	format := cmp.Or(o.Config["datalake.format"], "paimon")
-	return javatest.Bundle{Name: "fluss-lake", POM: lakePOM, Standalone: []string{"org.apache.fluss:fluss-lake-" + format + ":" + Version}}
-}
-
 // LakeDir returns the directory of the warehouse: see ClusterOptions.Lake.
 func (c *Cluster) LakeDir() string { return filepath.Join(c.dir, "lake") }
 
@@ -278,10 +274,7 @@ func (c *Cluster) LakeConfig() map[string]string {
 // happens without Fluss.
 func NewCluster(tb testing.TB, o ClusterOptions) *Cluster {
 	tb.Helper()
-	RequireCluster(tb)
-	if o.Lake {
-		testenv.Feature(tb, testenv.Fluss, func() error { return o.lakeJars().Available(tb.Context()) })
-	}
+	o.requireJars(tb)
 	c, err := StartCluster(tb.Context(), o)
 	if err != nil {
 		tb.Fatal(err)
@@ -335,5 +328,12 @@ func RetryMissedTables(tb testing.TB, create func() error) {
 // the jars. The first download is 86 MB. With go test -short, nothing is downloaded.
 func RequireCluster(tb testing.TB) {
 	tb.Helper()
-	testenv.Feature(tb, testenv.Fluss, func() error { return clusterJars.Available(tb.Context()) })
+	ClusterOptions{}.requireJars(tb)
+}
+
+func (o ClusterOptions) requireJars(tb testing.TB) {
+	tb.Helper()
+	for _, bundle := range o.jars() {
+		testenv.Feature(tb, testenv.Fluss, func() error { return bundle.Available(tb.Context()) })
+	}
 }

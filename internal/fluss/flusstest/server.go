@@ -166,6 +166,8 @@ func (s *Server) config(o ClusterOptions) []byte {
 		"remote.data.dir":                         s.cluster.RemoteDir(),
 		"internal.listener.name":                  "FLUSS",
 		"kv.snapshot.interval":                    "10s",
+		// Fluss 1.0 would refuse appends on a developer's disk that is 85% full.
+		"server.data-disk.write-limit-ratio": "1.0",
 	}
 	if s.id >= 0 {
 		entries["tablet-server.id"] = strconv.Itoa(s.id)
