@@ -1,7 +1,7 @@
 <?xml version="1.0" encoding="UTF-8"?>
 <!-- What a Fluss server needs beside its own jars for a lakehouse of Apache Paimon on a file system.
      The plugin itself is taken whole, since its POM names a parent that is not published.
-     Paimon wants Hadoop's classes even there. Older versions of Hadoop fail on Java 25. -->
+     Paimon wants Hadoop's classes even there. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>intentlog</groupId>

@@ -1,6 +1,6 @@
 <?xml version="1.0" encoding="UTF-8"?>
 <!-- What Flink needs to read a lakehouse of Apache Paimon, beside the jars that are taken whole: see lake.go.
-     Paimon wants Hadoop's classes even on a file system. Older versions of Hadoop fail on Java 25. -->
+     Paimon wants Hadoop's classes even on a file system. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>intentlog</groupId>
