@@ -177,9 +177,7 @@ func TestAlterTTLOnFluss(t *testing.T) {
 	c := flusstest.SharedCluster(t)
 	admin := flusstest.NewAdmin(t, fluss.Options{Bootstrap: []string{c.Bootstrap()}})
 	log := newRealLog(t, c, flussstore.Options{})
-	o := log.options
-	path := fluss.Path{Database: o.Database, Table: o.Table}
-	checkpoints := fluss.Path{Database: o.Database, Table: fmt.Sprintf("%s_%d_checkpoints", o.Table, log.table(o.Table).Info().ID)}
+	path := log.path(log.options.Table)
 	st := log.open()
 	begin(t, st, "open")
 
@@ -188,9 +186,9 @@ func TestAlterTTLOnFluss(t *testing.T) {
 	require.ErrorIs(t, tryToBegin(t.Context(), st, "new"), flussstore.ErrUnfit, "the log has no retention yet")
 
 	admin.Set(path, "intentlog.retention", "720h")
-	admin.Set(checkpoints, "table.log.ttl", "90d")
-	o.Retention = 720 * time.Hour
-	restarted := mustOpen(t, c.Bootstrap(), o)
+	admin.Set(log.path(log.sideTable("checkpoints")), "table.log.ttl", "90d")
+	log.options.Retention = 720 * time.Hour
+	restarted := log.open()
 	require.NoError(t, tryToBegin(t.Context(), restarted, "new"))
 	requireEvents(t, restarted, "open", 2)
 }
