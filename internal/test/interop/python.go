@@ -13,7 +13,7 @@ import (
 const pyfluss = "pyfluss==1.0.0"
 
 // pythonVersion is the newest one that pyfluss has wheels for. With a later one, pip would compile it
-// from Rust, which takes more than ten minutes.
+// from Rust, which takes many minutes.
 const pythonVersion = "3.12"
 
 // Python returns a command that runs Python with the client. The first call installs the client in

@@ -138,8 +138,8 @@ func TestStripeMock(t *testing.T) {
 	})
 }
 
-// Since v87.1, stripe-go retries after a 409, a 5xx or Stripe-Should-Retry. Its retries must carry
-// the action's key, and must not be sent where Stripe ignores keys.
+// stripe-go retries after a 409, a 5xx or Stripe-Should-Retry. Its retries must carry the action's
+// key, and must not be sent where Stripe ignores keys.
 func TestStripeRetries(t *testing.T) {
 	create := func(ctx context.Context, sc *stripe.Client) error {
 		_, err := sc.V1Customers.Create(ctx, &stripe.CustomerCreateParams{Name: new("Ada")})
