@@ -52,10 +52,23 @@ func Canonical(v any) ([]byte, error) {
 	if err == nil {
 		err = out.Canonicalize()
 	}
-	if err != nil { // It quotes a duplicate key, which can have any length.
-		return nil, fmt.Errorf("canonical JSON: %w: %.200w", ErrNotCanonical, err)
+	if err != nil {
+		return nil, fmt.Errorf("canonical JSON: %w: %s", ErrNotCanonical, describeJSONError(err))
 	}
 	return out, nil
+}
+
+// describeJSONError leaves out the path to a syntax error, because keys can be personal data. It
+// returns text, so that a truncated value doesn't match io.ErrUnexpectedEOF as a failed read does.
+func describeJSONError(err error) string {
+	syntax, ok := errors.AsType[*jsontext.SyntacticError](err)
+	switch {
+	case !ok:
+		return err.Error()
+	case errors.Is(err, jsontext.ErrDuplicateName):
+		return fmt.Sprintf("duplicate key %.32q", syntax.JSONPointer.LastToken())
+	}
+	return fmt.Sprintf("%v, at byte %d", syntax.Err, syntax.ByteOffset)
 }
 
 // validUTF8 reports whether all strings that json.Marshal takes from v are UTF-8.

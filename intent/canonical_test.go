@@ -3,6 +3,7 @@ package intent_test
 import (
 	"bytes"
 	"encoding/json"
+	"io"
 	"math"
 	"reflect"
 	"strings"
@@ -125,9 +126,22 @@ func TestCanonicalInvalid(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			got, err := intent.Canonical([]byte(text))
 			require.ErrorIs(t, err, intent.ErrNotCanonical)
+			require.NotErrorIs(t, err, io.ErrUnexpectedEOF, "it isn't a failed read")
 			require.Nil(t, got)
 			require.Less(t, len(err.Error()), 300, "errors do not repeat the text")
 		})
+	}
+}
+
+func TestCanonicalErrorOmitsPath(t *testing.T) {
+	for value, want := range map[string]string{
+		`x`:             "at byte 19",
+		"\"\xff\"":      "invalid UTF-8",
+		`{"a":1,"a":2}`: `duplicate key "a"`,
+	} {
+		_, err := intent.Canonical([]byte(`{"ann@example.com":` + value + `}`))
+		require.ErrorContains(t, err, want)
+		require.NotContains(t, err.Error(), "ann@")
 	}
 }
 
