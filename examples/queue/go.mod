@@ -3,7 +3,7 @@ module github.com/intentlog/intentlog/examples/queue
 go 1.27.0
 
 require (
-	github.com/intentlog/intentlog v0.0.0-20270108005316-ba7c8ebeae49
+	github.com/intentlog/intentlog v0.0.0-20270108025235-1ee04e1be04b
 	github.com/jackc/pgx/v5 v5.14.1
 	github.com/riverqueue/river v0.52.0
 	github.com/riverqueue/river/riverdriver/riverpgxv5 v0.52.0
