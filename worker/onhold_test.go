@@ -291,7 +291,8 @@ func TestOnHoldPutsDecisionsFirst(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var alerts holdRecorder
 		w := open(t, memstore.New(nil), "w", (&fakeService{}).next(loseResponse).target(receipt.Contract{}), alerts.option, func(o *worker.Options) {
-			o.Targets["mail"] = intentlog.Target{Send: unreachable}
+			// An email isn't held while Run retries it, so none may be due when OnHold is called.
+			o.Targets["mail"] = answering(reply(429, "{}", "Retry-After", "600")).target(receipt.Contract{})
 		})
 		_, err := w.Do(t.Context(), "payout", "send", pay(1))
 		require.True(t, isHeld(err))
