@@ -43,3 +43,17 @@ func TestNewHooksChangeSettings(t *testing.T) {
 	err = add(t.Context(), st, "job", store.Head{})
 	require.ErrorContains(t, err, "the server warned: synchronous_commit=on")
 }
+
+func TestNewRefusesPoolFromNew2(t *testing.T) {
+	t.Parallel()
+	s := share(t)
+	url := asRole(s.URL("postgres"))
+	pool, err := pgxpool.New2(t.Context(), url, pgxpool.Options{})
+	require.NoError(t, err)
+	defer pool.Close()
+
+	schema := migrate(t, s)
+	_, err = pgstore.New(t.Context(), pool, &pgstore.Options{Schema: schema})
+	require.ErrorContains(t, err, "pgstore.Open")
+	open(t, url, schema)
+}

@@ -2,6 +2,7 @@ package pgstore
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"runtime"
@@ -103,8 +104,14 @@ func Open(ctx context.Context, url string, opts *Options) (*Store, error) {
 //
 // The connections for [Options.OnOutcome] get all of the pool's hooks and settings. They are the
 // only ones that the pool's tracer sees.
+//
+// New returns an error for a pool from [pgxpool.New2], whose configuration can't be copied.
 func New(ctx context.Context, pool *pgxpool.Pool, opts *Options) (*Store, error) {
 	config := pool.Config()
+	if config.New2Options != nil {
+		return nil, errors.New("open log: the settings of a pool from pgxpool.New2 can't be copied: pass its URL to pgstore.Open instead")
+	}
+
 	config.MinConns = 0
 	config.MinIdleConns = 0
 	config.MaxConns = min(config.MaxConns, int32(max(4, runtime.NumCPU())))
