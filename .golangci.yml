@@ -131,6 +131,7 @@ linters:
             - github.com/jackc/pgx/v5
             - github.com/tidwall/btree # the due jobs of a Fluss log
             - github.com/moby/sys/mountinfo # which file system holds a SQLite log
+            - golang.org/x/sync/semaphore
             - golang.org/x/sys/unix # statx
             - modernc.org/sqlite
         # What performs the steps.

@@ -12,14 +12,17 @@ import (
 // Pause stops all requests to a target, in every process that uses the log, until [Resume] is called
 // or until passes. A zero until sets no limit. c says who pauses, and why.
 //
-// Pause takes two seconds. Once it has returned nil, no Worker, [Send], [Record] or [Recover] starts
-// a request to the target. Requests that have begun still finish, and nothing can stop one that a
-// program sends itself, for [Claim.Finish], with a claim that it already has. After an error the
-// pause may or may not hold, so call Pause again.
+// Pause takes two seconds. Once it has returned nil, a Worker, [Send], [Record] or [Recover] can
+// start a request to the target only if the log already shows that request in flight, and answers
+// its process slowly. Requests that have begun still finish, and nothing can stop one that a program
+// sends itself, for [Claim.Finish], with a claim that it already has. After an error the pause may
+// or may not hold, so call Pause again.
 //
 // target is a name or its leading parts, in any case: "bank" covers bank and bank/tenant-17, but not
 // banking. A trailing * matches any rest, so "*" covers all targets, including that of intent.New.
-// A second pause with the same target replaces the first.
+//
+// A second pause with the same target joins the first, and the later end applies to both. Only
+// somebody who is the sole owner of a pause, by the name in c.By, can shorten it.
 //
 // A call for a paused target records its request, and returns an [intentlog.HeldError] with
 // [receipt.ReasonPaused]. Recovery sends that request after the pause, unless you [Cancel] it. A
@@ -30,11 +33,12 @@ func Pause(ctx context.Context, log store.Store, target string, c intentlog.Canc
 	return engine.New(log, engine.Options{}).Pause(ctx, target, c.By, c.Why, until)
 }
 
-// Resume ends the [Pause] that was given the same target, and does nothing if there is none. c says
-// who resumes, and why. A Worker starts on the backlog within two seconds.
+// Resume ends the [Pause] that was given the same target, whoever has asked for it, and does nothing
+// if there is none. c says who resumes, and why. A Worker starts on the backlog within two seconds.
 //
 // If a wider pause, such as "*", still covers the target, Resume returns an error that names it.
 // Narrower pauses stay, so each needs a Resume of its own.
 func Resume(ctx context.Context, log store.Store, target string, c intentlog.Cancellation) error {
-	return engine.New(log, engine.Options{}).Resume(ctx, target, c.By, c.Why)
+	_, err := engine.New(log, engine.Options{}).Resume(ctx, target, c.By, c.Why)
+	return err
 }

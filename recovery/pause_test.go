@@ -410,3 +410,49 @@ func TestDamagedPauses(t *testing.T) {
 		require.NoError(t, s.order("order"))
 	})
 }
+
+func TestSecondPauseShortensOnlyItsOwn(t *testing.T) {
+	type order struct {
+		by   string
+		ends time.Duration // zero for never
+	}
+	const brief, long, never = 10 * time.Second, time.Hour, 48 * time.Hour
+	for _, row := range []struct {
+		pauses []order
+		lasts  time.Duration
+	}{
+		{[]order{{"ada", 0}, {"bob", brief}}, never},
+		{[]order{{"ada", long}, {"bob", brief}}, long},
+		{[]order{{"ada", brief}, {"bob", long}}, long},
+		{[]order{{"ada", brief}, {"bob", 0}}, never},
+		{[]order{{"ada", 0}, {"bob", long}, {"bob", brief}}, never},
+		{[]order{{"ada", brief}, {"bob", 0}, {"ada", brief}}, never},
+		{[]order{{"", 0}, {"", brief}}, never},
+		{[]order{{"", 0}, {"ada", brief}}, never},
+		{[]order{{"ada", 0}, {" Ada", brief}}, brief},
+	} {
+		withBothAPIs(t, fmt.Sprint(row.pauses), func(t *testing.T, s *shop) {
+			begun := time.Now()
+			for _, p := range row.pauses {
+				var until time.Time
+				if p.ends != 0 {
+					until = begun.Add(p.ends)
+				}
+				require.NoError(t, recovery.Pause(t.Context(), s.log.Reopen(), "payments", intentlog.Cancellation{By: p.by, Why: "asked by " + p.by}, until))
+			}
+
+			time.Sleep(time.Until(begun.Add(row.lasts - time.Second)))
+			err := s.order("order")
+			require.Empty(t, s.received())
+			for _, p := range row.pauses {
+				require.Regexp(t, "(?i)asked by +"+strings.TrimSpace(p.by), fmt.Sprint(err, " "))
+			}
+
+			if row.lasts == never {
+				s.resumeTarget("payments")
+			}
+			s.start()
+			s.requirePaidWithin(2*time.Minute, []string{"order"})
+		})
+	}
+}

@@ -23,7 +23,7 @@ type slowAcks struct {
 
 func (l *slowAcks) Append(ctx context.Context, job string, after store.Head, events []store.Event, x store.Index) (time.Time, error) {
 	now, err := l.Store.Append(ctx, job, after, events, x)
-	if err != nil || len(l.delays) == 0 {
+	if err != nil || len(events) == 0 || len(l.delays) == 0 {
 		return now, err
 	}
 

@@ -23,13 +23,14 @@ func pauseCommand(t *tool) *cobra.Command {
 		Short: "Stop sending to a target, in every process",
 		Long: `Stop sending to a target, in every process that uses the log.
 
-The command takes two seconds. Once it has succeeded, no process starts a request to the target,
-until you resume it or --until has passed. Requests that have begun still finish. New ones are
-recorded, and are sent after the pause unless you cancel them. Lookups go on.
+The command takes two seconds. From then until you resume the target or --until has passed, a request
+can start only if the log already shows it in flight, and answers its process slowly. Requests that
+have begun still finish. New ones are recorded, and are sent after the pause unless you cancel them.
+Lookups go on.
 
 TARGET is a name or its leading parts, in any case: bank covers bank and bank/acme, but not banking.
-A final * matches any rest, and '*' covers all targets. Pausing the same TARGET again replaces its
-pause, including its end.
+A final * matches any rest, and '*' covers all targets. If the same TARGET is already paused, you join
+that pause, and the later end applies. You can shorten a pause only if it is yours alone.
 
 Time doesn't stop. Requests expire, and one that is in doubt can outlive its idempotency key, and
 then needs a decision. If an SDK brings a request's credentials, and the program's target has none,
@@ -60,6 +61,7 @@ func resumeCommand(t *tool) *cobra.Command {
 		Args:  oneTarget,
 		Short: "End a pause",
 		Long: `End the pause that was given the same TARGET. Workers start on its backlog within two seconds.
+The command says whose pause it has ended, and counts the requests that it releases, by action.
 
 If a wider pause, such as '*', still covers the target, the command names it and exits with status 1.
 Narrower pauses stay, and the command lists them.`,
@@ -103,8 +105,12 @@ func pause(ctx context.Context, t *tool, log store.WorkerStore, target string, s
 	if err := engine.New(log, engine.Options{}).Pause(ctx, target, signature.By, signature.Why, end); err != nil {
 		return err
 	}
-	if old := before.At(now).Named(target); old != nil && (old.By != signature.By || !old.End.Equal(end)) {
-		t.printf("This replaces an earlier pause: %s\n", old)
+	switch old := before.At(now).Named(target); {
+	case old == nil:
+	case !old.MayShorten(signature.By):
+		t.printf("The target was already paused by somebody else, so the later end applies.\n")
+	case !old.End.Equal(end):
+		t.printf("This replaces an earlier pause: %s\n", explain.Plain(old.String()))
 	}
 
 	// The pause holds, so nothing below may look like a failure.
@@ -125,16 +131,19 @@ func pause(ctx context.Context, t *tool, log store.WorkerStore, target string, s
 
 func resume(ctx context.Context, t *tool, log store.WorkerStore, target string, signature explain.Ruling) error {
 	before, now, err := engine.ViewPauses(ctx, log)
-	if err == nil {
-		err = engine.New(log, engine.Options{}).Resume(ctx, target, explain.Trim(signature.By), explain.Trim(signature.Why))
-	}
 	if err != nil {
 		return err
 	}
 
-	if before.At(now).Named(target) != nil {
-		t.printf("%s is resumed.\n", target)
-	} else {
+	release := explain.CountRelease(ctx, log, before.At(now), target)
+	ended, err := engine.New(log, engine.Options{}).Resume(ctx, target, explain.Trim(signature.By), explain.Trim(signature.Why))
+	if ended != nil {
+		t.printf("%s\n", release.Text(ended))
+	}
+	if err != nil {
+		return err
+	}
+	if ended == nil {
 		t.printf("There is no pause of %s, so nothing was changed.\n", target)
 	}
 

@@ -40,9 +40,34 @@ func TestPause(t *testing.T) {
 	}
 
 	require.Contains(t, f.run(ctx, exitFailure, "resume bank/acme"), `until you resume "Bank" too`)
-	require.Equal(t, "bank is resumed.\n", f.run(ctx, exitOK, "resume bank --by bob"))
+	require.Equal(t, "Bank is resumed. It was paused by ada: prices. This releases 3 requests. By action: send (3).\n", f.run(ctx, exitOK, "resume bank --by bob"))
 	require.Contains(t, f.run(ctx, exitOK, "resume bank"), "There is no pause of bank")
 	require.Regexp(t, `(?s)Done\n.*Paused Bank by ada: prices\.\n.*Resumed bank by bob\.\n$`, f.run(ctx, exitOK, "trace intentlog:pauses"))
+}
+
+func TestPauseOfSeveralOperators(t *testing.T) {
+	t.Parallel()
+	f := filled(t, 0)
+	ctx := t.Context()
+	sent := 0
+	w := workerSending(t, f, func(receipt.Request) error { sent++; return nil })
+	for i, target := range []string{"bank", "bank", "bank/acme", "mail"} {
+		job := fmt.Sprint("order-", i)
+		require.NoError(t, w.Enqueue(ctx, job, "invoice", intent.POST(target, "/", nil)))
+		require.NoError(t, w.Enqueue(ctx, job, "paid", intent.POST("mail", "/", nil)))
+	}
+	f.run(ctx, exitOK, "cancel order-1/paid"+byAda)
+
+	f.run(ctx, exitOK, "pause bank/acme"+byAda)
+	f.run(ctx, exitOK, "pause bank"+byAda)
+	require.Regexp(t, `the later end applies\.\n(?s:.*)bank is paused by ada since \d\d:\d\d UTC: prices; also by bob: maintenance\. `,
+		f.run(ctx, exitOK, "pause bank --by bob --why maintenance --until 1s"))
+	_, err := w.RunOnce(ctx, "order-0")
+	require.NoError(t, err)
+	require.Zero(t, sent)
+
+	require.Contains(t, f.run(ctx, exitOK, "resume bank --by bob"),
+		"bank is resumed. It was paused by ada: prices; also by bob: maintenance. This releases 3 requests. By action: invoice (2), paid (1).\n")
 }
 
 func TestForgottenPause(t *testing.T) {

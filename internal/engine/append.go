@@ -282,20 +282,36 @@ func (j *journal) loadAfterFailure(ctx context.Context, failure error) (h store.
 	return h, asked, failure
 }
 
-// hasFailedTooLong reports whether appends have been failing for so long that the call should give
+// hasFailedTooLong reports whether the log has been failing for so long that the call should give
 // up.
 func (j *journal) hasFailedTooLong() bool {
 	patience := maxStoreCall
 	if j.engine.Options.Lifetime.Open.Err() != nil {
 		patience = maxWhileClosing
 	}
-	return time.Since(j.failures.first) > patience
+	return j.failures.duration() > patience
 }
 
 // failedAppends counts the appends that have failed since the last one that succeeded.
 type failedAppends struct {
 	count       int
 	first, last time.Time
+	onPauses    time.Duration // spent on failed readings of the pauses, before the first of them
+}
+
+// duration returns for how long the log has been failing.
+func (f *failedAppends) duration() time.Duration {
+	if f.count == 0 {
+		return f.onPauses
+	}
+	return f.onPauses + time.Since(f.first)
+}
+
+// addReading counts the time of a failed reading of the pauses.
+func (f *failedAppends) addReading(took time.Duration) {
+	if f.count == 0 { // Otherwise the clock is already running.
+		f.onPauses += took
+	}
 }
 
 func (f *failedAppends) add() {
@@ -307,7 +323,10 @@ func (f *failedAppends) add() {
 }
 
 // reset clears the count, so that the next failure starts a new timeout.
-func (f *failedAppends) reset() { f.count = 0 }
+func (f *failedAppends) reset() {
+	f.count = 0
+	f.onPauses = 0
+}
 
 // isTransient reports whether err is a store error that may go away on a retry.
 func isTransient(err error) bool {

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -28,10 +29,12 @@ func (p *Plan) Apply(ctx context.Context) (*Claim, error) {
 		return nil, actionError(p.Request.Intent.Action, fmt.Errorf("%w: the decision was already applied; call Recover again", store.ErrConflict))
 	case s == nil:
 		return nil, p.heldError() // The action itself may be confirmed, as with a duplicate effect.
+	case p.Decision == decide.Send && ctx.Err() != nil:
+		return nil, actionError(s.action, ctx.Err())
 	case p.Decision == decide.Send:
-		return s.applyRetry(ctx)
+		return s.applySend(ctx, s.journal.seen)
 	}
-	return s.applyPlan(ctx, p.Decision, s.journal.seen)
+	return s.applyPlan(ctx, ctx, p.Decision, s.journal.seen)
 }
 
 // takeResolver hands out the plan's resolver once. The plan lets go of it, because the program keeps
@@ -49,23 +52,19 @@ func (p *Plan) takeResolver() (s *resolver, wasApplied bool) {
 	return s, false
 }
 
-// applyRetry is applyPlan for a plan that sends a request.
+// applySend is applyPlan for a plan that sends a request.
 //
 // An append that is interrupted, as by a SIGTERM, may be stored anyway. Recovery would then assume
 // that its claim has sent a request, and might ask for a review. So the append gets time to finish,
 // and if the caller has left by then, the claim is given back.
 //
-// [Engine.Record] must not do the same. Its append also records the request, so a call that has
-// timed out on a locked log would be sent later, when otherwise it leaves no trace.
-func (s *resolver) applyRetry(ctx context.Context) (*Claim, error) {
-	if err := ctx.Err(); err != nil {
-		return nil, actionError(s.action, err)
-	}
-
+// [Engine.Record] must not do the same for its first append. That also records the request, so a
+// call that has timed out on a locked log would be sent later, when otherwise it leaves no trace.
+func (s *resolver) applySend(ctx context.Context, head store.Head) (*Claim, error) {
 	extended, cancel := outlast(ctx, maxAfterCancel)
 	defer cancel()
 
-	claim, err := s.applyPlan(extended, decide.Send, s.journal.seen)
+	claim, err := s.applyPlan(extended, ctx, decide.Send, head)
 	switch {
 	case claim != nil && ctx.Err() != nil:
 		return nil, actionError(s.action, claim.giveBack(ctx))
@@ -83,12 +82,13 @@ var errOutdated = fmt.Errorf("%w: the decision is out of date; call Recover agai
 //
 // It works in two phases. claimPlanned appends the claim for a planned request, and recordPlanned
 // then either hands that claim out or records another step. Each phase starts over after a
-// conflict, and finds out with changedSince whether the plan still applies.
-func (s *resolver) applyPlan(ctx context.Context, planned decide.Verb, head store.Head) (*Claim, error) {
+// conflict, and finds out with changedSince whether the plan still applies. ctx may outlast
+// the context of the caller, which only ends the checks for a pause.
+func (s *resolver) applyPlan(ctx, caller context.Context, planned decide.Verb, head store.Head) (*Claim, error) {
 	var claim *Claim
 	var err error
 	if planned == decide.Send {
-		err = s.journal.update(ctx, func() error { return s.claimPlanned(ctx, head) })
+		err = s.journal.update(ctx, func() error { return s.claimPlanned(ctx, caller, head) })
 	}
 
 	// Decide again, because the idempotency key or the intent may have expired during that append.
@@ -110,7 +110,7 @@ func (s *resolver) applyPlan(ctx context.Context, planned decide.Verb, head stor
 
 // claimPlanned appends the claim for a planned request, unless the call already has it, the
 // request is no longer to be sent, or its target is paused.
-func (s *resolver) claimPlanned(ctx context.Context, head store.Head) error {
+func (s *resolver) claimPlanned(ctx, caller context.Context, head store.Head) error {
 	a := s.journal.state.Action(s.action)
 	next := decide.Next(s.facts(a))
 	switch {
@@ -123,10 +123,19 @@ func (s *resolver) claimPlanned(ctx context.Context, head store.Head) error {
 		return fmt.Errorf("the request had %s, which the log doesn't keep; leave the action to a Worker that sets it in Target.Auth", strings.Join(s.req.Missing, ", "))
 	}
 
-	if err := s.heedPause(ctx); err != nil {
-		return err
+	err := s.secureClaim(ctx, func() error {
+		err := s.checkPause(caller)
+		if err == nil || (s.pause == nil && caller.Err() != nil) {
+			return caller.Err()
+		}
+		return cmp.Or(s.leavePaused(ctx), err)
+	})
+
+	// If the caller has left, its claim needs no further checks, because applySend gives it back.
+	if err != nil && errors.Is(err, caller.Err()) && s.journal.state != nil && s.mayBegin(s.journal.state.Action(s.action)) {
+		return nil
 	}
-	return withPauseCheck(func() error { return s.secureClaim(ctx) }, func() error { return s.heedPause(ctx) })
+	return err
 }
 
 // recordPlanned records the step that is due now. If that is the planned request, it returns the
@@ -211,6 +220,6 @@ func (e *Engine) Record(ctx context.Context, in intent.Intent, svc *Service) (_ 
 	s := j.resolverOf(j.state.Action(in.Action))
 	s.svc = svc
 	s.isRecording = true
-	claim, err := s.applyPlan(ctx, decide.Send, store.Head{})
+	claim, err := s.applySend(ctx, store.Head{})
 	return claim, nil, err
 }

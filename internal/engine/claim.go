@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"net/http"
 	"sync"
-	"time"
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/internal/backoff"
@@ -23,10 +22,9 @@ import (
 type Claim struct {
 	Request receipt.Request
 
-	mu     sync.Mutex
-	s      *resolver
-	grant  int32
-	issued time.Time
+	mu    sync.Mutex
+	s     *resolver
+	grant int32
 
 	result *decide.Result // nil until Send, Do or Finish is called
 	isOwn  bool           // the result comes from Send or Do
@@ -41,7 +39,7 @@ type Claim struct {
 }
 
 func (s *resolver) newClaim(a *history.Action) *Claim {
-	return &Claim{Request: s.request(a), s: s, grant: a.Grant, issued: time.Now()}
+	return &Claim{Request: s.request(a), s: s, grant: a.Grant}
 }
 
 // Send sends the claim's request with the target's settings, records the result, and returns the
@@ -200,7 +198,7 @@ func (c *Claim) sendHTTP(ctx context.Context, svc *Service, outgoing httpcall.Ou
 
 	result, redirect := c.s.sendUnlessPaused(ctx, svc, prepared, c.Request)
 	if result == nil {
-		return decide.NotSent(receipt.ReasonUnreachable, cmp.Or(c.s.checkPause(ctx), errPaused))
+		return decide.NotSent(receipt.ReasonUnreachable, errPaused)
 	}
 	if redirect != nil {
 		// A claim follows no redirect. If this one counted as unsent, recovery would repeat it
@@ -249,14 +247,12 @@ func (c *Claim) serviceFor(client *http.Client, req *http.Request) (*Service, ht
 // claim. A claim that is used at once costs no round trip.
 func (c *Claim) checkValid(ctx context.Context) error {
 	s := c.s
-	verify := func() error {
-		if elapsed(c.issued) <= moment {
-			return nil
+	if elapsed(s.clearedAt) > moment {
+		check := func() error { return s.checkPause(ctx) }
+		confirm := func() error { return s.journal.update(ctx, func() error { return s.journal.verify(ctx) }) }
+		if err := s.checkAfterClaim(s.clearedAt, check, confirm); err != nil {
+			return err
 		}
-		return s.journal.update(ctx, func() error { return s.journal.verify(ctx) })
-	}
-	if err := withPauseCheck(verify, func() error { return s.checkPause(ctx) }); err != nil {
-		return err
 	}
 
 	a := s.journal.state.Action(s.action)

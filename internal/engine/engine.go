@@ -22,7 +22,7 @@
 //     send.
 //   - wait.go decides how long to wait between attempts, and when to leave the rest to a later
 //     call.
-//   - paused.go keeps it from sending while its target is paused.
+//   - pausecheck.go and paused.go keep it from sending while its target is paused.
 //   - record.go turns a decision into events.
 //   - journal.go reads the events of one job, and append.go appends to them.
 //
@@ -51,7 +51,7 @@ const (
 	maxLookup       = 10 * time.Second      // for one lookup, unless the user allows more
 	maxBusy         = 20 * time.Second      // for a service that is busy or unreachable
 	maxOtherWorker  = time.Minute           // for another worker that processes the job
-	maxStoreCall    = 30 * time.Second      // for one call of the store, and for appends that keep failing
+	maxStoreCall    = 30 * time.Second      // for one call of the store, and for a log that keeps failing
 	maxWhileClosing = 2 * time.Second       // for a log that is unavailable during shutdown
 	maxAfterCancel  = 5 * time.Second       // for each append of a retry whose context has ended
 	minBackoff      = 50 * time.Millisecond // first wait between requests, then doubling
@@ -107,16 +107,18 @@ type Engine struct {
 	enqueueCache cache         // jobs with open actions, for Enqueue
 	unreleased   chan *journal // calls whose claims [Engine.Release] must release
 
-	reading *atomic.Value // the last *reading of the pauses; shared through the store's handle if it allows that
+	sharedReadings *atomic.Pointer[any] // holds *readings; shared through the store's handle if it allows that
+	readsAlone     bool                 // see Extras.InMemory in package storeadmin
 
 	appendErr atomic.Pointer[error] // why appends fail; nil if the last one succeeded
 }
 
 // New returns an Engine for a log.
 func New(log store.Store, opts Options) *Engine {
-	e := &Engine{Options: opts, store: log, reading: storeadmin.Of(log).Reading}
-	if e.reading == nil {
-		e.reading = new(atomic.Value)
+	extras := storeadmin.Of(log)
+	e := &Engine{Options: opts, store: log, sharedReadings: extras.Readings, readsAlone: extras.InMemory}
+	if e.sharedReadings == nil {
+		e.sharedReadings = new(atomic.Pointer[any])
 	}
 
 	e.Options.Lifetime = e.Options.Lifetime.withDefaults()

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -14,25 +15,31 @@ import (
 	"github.com/intentlog/intentlog/internal/ids"
 )
 
-// This file records pauses. pausereading.go reads them, and paused.go heeds them.
+// This file records pauses. pausereading.go reads them, pausecheck.go checks for them before a
+// request, and paused.go leaves that request waiting.
 
 // pauseDelay is how long after its append a pause holds in every process. It exceeds
 // [readingLifetime], to leave a call time between its last check and the start of its request.
 const pauseDelay = 2 * time.Second
 
 // Pause stops the requests to the targets that match a pattern, until the given time unless that is
-// zero. It replaces a pause with the same pattern, and returns once the pause holds.
+// zero. It returns once the pause holds. If a pause with the same pattern lasts, the later end
+// applies, unless [history.Pause.MayShorten] says otherwise.
 func (e *Engine) Pause(ctx context.Context, pattern, by, why string, until time.Time) error {
-	change := history.PauseChange{Target: pattern, By: by, Why: why}
-	if !until.IsZero() {
-		change.UntilMS = until.UnixMilli()
-	}
-
 	// Even a repeated pause is recorded. The append of a resume that has failed may still arrive, and
 	// only another event keeps it from ending the pause.
-	_, err := e.changePause(ctx, change, func(_ *history.Pause, now time.Time) (isNews bool, _ error) {
+	change := history.PauseChange{Target: pattern, By: by, Why: why}
+	_, err := e.changePause(ctx, change, func(c *history.PauseChange, lasting *history.Pause, now time.Time) (isNews bool, _ error) {
 		if !until.IsZero() && !until.After(now) {
 			return false, fmt.Errorf("%w: the pause would end at %s, which has passed", intent.ErrInvalid, until.UTC().Format(time.RFC3339))
+		}
+
+		end := until
+		if lasting != nil && !lasting.MayShorten(by) && !end.IsZero() && !lasting.IsOver(end) {
+			end = lasting.End
+		}
+		if !end.IsZero() {
+			c.UntilMS = end.UnixMilli()
 		}
 		return true, nil
 	})
@@ -70,30 +77,35 @@ func (e *Engine) awaitPause(ctx context.Context, pattern string) error {
 	return nil
 }
 
-// Resume ends the pause with the given pattern, if there is one. It returns an error if another
-// pause still covers the pattern.
-func (e *Engine) Resume(ctx context.Context, pattern, by, why string) error {
+// Resume ends the pause with the given pattern, and returns it, or nil if there was none. It also
+// returns an error if another pause still covers the pattern.
+func (e *Engine) Resume(ctx context.Context, pattern, by, why string) (*history.Pause, error) {
+	var ended *history.Pause
 	change := history.PauseChange{Target: pattern, Resume: true, By: by, Why: why}
-	lasting, err := e.changePause(ctx, change, func(last *history.Pause, now time.Time) (isNews bool, _ error) {
-		return last != nil && !last.IsOver(now), nil
+	lasting, err := e.changePause(ctx, change, func(_ *history.PauseChange, lasting *history.Pause, _ time.Time) (isNews bool, _ error) {
+		ended = cmp.Or(lasting, ended) // An append that seemed to fail may have ended it.
+		return lasting != nil, nil
 	})
-	if err == nil && len(lasting) == 0 {
+	if err != nil {
+		return nil, fmt.Errorf("resume %.320q: %w", pattern, err)
+	}
+
+	if len(lasting) == 0 {
 		err = e.ClosePauses(ctx)
 	}
-	if err != nil {
-		return fmt.Errorf("resume %.320q: %w", pattern, err)
-	}
-
 	if wider := lasting.Of(strings.TrimSpace(pattern)); wider != nil {
-		return fmt.Errorf("resume %.320q: nothing is sent until you resume %q too, because %s", pattern, wider.Target, wider)
+		err = fmt.Errorf("nothing is sent until you resume %q too, because %s", wider.Target, wider)
 	}
-	return nil
+	if err != nil {
+		return ended, fmt.Errorf("resume %.320q: %w", pattern, err)
+	}
+	return ended, nil
 }
 
-// changePause records a change if isNews says so, and returns the pauses that last after it. isNews
-// gets the last pause with the same pattern, which may be nil.
+// changePause records a change if complete says that it is news, and returns the pauses that last
+// after it. complete also gets the pause with the same pattern, or nil if none lasts.
 func (e *Engine) changePause(ctx context.Context, c history.PauseChange,
-	isNews func(last *history.Pause, now time.Time) (bool, error),
+	complete func(c *history.PauseChange, lasting *history.Pause, now time.Time) (isNews bool, _ error),
 ) (history.Pauses, error) {
 	c.Target = strings.TrimSpace(c.Target)
 	c.Why = decide.Clip(c.Why)
@@ -107,10 +119,12 @@ func (e *Engine) changePause(ctx context.Context, c history.PauseChange,
 	defer e.ForgetPauses()
 	j := e.newJournal(ids.Pauses)
 	err := j.update(ctx, func() error {
-		if isNews, err := isNews(j.state.Pauses.Named(c.Target), j.clock.earliest()); !isNews {
+		change := c
+		now := j.clock.earliest()
+		if isNews, err := complete(&change, j.state.Pauses.At(now).Named(c.Target), now); !isNews {
 			return err
 		}
-		return j.append(ctx, history.Claim{Pause: &c})
+		return j.append(ctx, history.Claim{Pause: &change})
 	})
 	if err != nil {
 		return nil, PauseError(err)

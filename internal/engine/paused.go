@@ -5,20 +5,17 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/url"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"github.com/intentlog/intentlog/internal/backoff"
 	"github.com/intentlog/intentlog/internal/decide"
 	"github.com/intentlog/intentlog/internal/history"
-	"github.com/intentlog/intentlog/internal/httpcall"
 	"github.com/intentlog/intentlog/internal/ids"
 	"github.com/intentlog/intentlog/receipt"
 )
 
-// This file keeps the requests to a paused target from being sent. A pause says nothing about an
+// This file says what a call does about a pause that it has found. A pause says nothing about an
 // action, so it is never recorded as a hold.
 
 // MaxParked is how long the scheduler leaves a paused job alone, unless the pause ends first.
@@ -34,17 +31,10 @@ func waitsForResume(next decide.Step) bool {
 	return next.Verb == decide.Send || next.Resolve == history.Retry || next.Paused || isNewUnknownTarget
 }
 
-// heedPause returns nil if the action's target isn't paused. Otherwise it records what only this
-// call knows, and returns errPaused or why the pauses can't be read.
+// heedPause returns nil if the action's target isn't paused, or if the call is interrupted, which the
+// next step deals with. Otherwise it records what only this call knows, and returns errPaused or why
+// the pauses can't be read.
 func (s *resolver) heedPause(ctx context.Context) error {
-	if err := s.checkPause(ctx); err != nil {
-		return cmp.Or(s.leavePaused(ctx), err)
-	}
-	return nil
-}
-
-// heedPauseUnlessInterrupted is heedPause for a caller that ends an interrupted call by itself.
-func (s *resolver) heedPauseUnlessInterrupted(ctx context.Context) error {
 	err := s.checkPause(ctx)
 	if err == nil || (s.pause == nil && s.engine.interruption(ctx) != nil) {
 		return nil
@@ -55,52 +45,6 @@ func (s *resolver) heedPauseUnlessInterrupted(ctx context.Context) error {
 		return errStartOver
 	}
 	return cmp.Or(s.leavePaused(ctx), err)
-}
-
-// checkPause sets s.pause, and returns nil only if the action's target isn't paused.
-func (s *resolver) checkPause(ctx context.Context) (err error) {
-	s.pause, err = s.engine.pauseOf(ctx, s.req.Target)
-	if s.pause != nil {
-		return errPaused
-	}
-	return err
-}
-
-// withPauseCheck confirms a claim, and then checks for a pause. Both must be fresh when the request
-// starts, so it starts over if the check has had to wait. It tolerates a longer wait each time,
-// because nothing could be sent through a log that is always slow.
-func withPauseCheck(confirm, check func() error) error {
-	for tolerated := time.Millisecond; ; tolerated = min(4*tolerated, readingLifetime) {
-		if err := confirm(); err != nil {
-			return err
-		}
-		confirmed := time.Now()
-		if err := check(); err != nil || elapsed(confirmed) <= tolerated {
-			return err
-		}
-	}
-}
-
-// sendUnlessPaused is like [Service.send], but checks for a pause once more when the request has a
-// connection. It returns a nil result if that check has kept the request from being sent.
-func (s *resolver) sendUnlessPaused(ctx context.Context, svc *Service, p *httpcall.Prepared, r receipt.Request) (*decide.Result, *url.URL) {
-	var wasRefused atomic.Bool
-	if p != nil {
-		p.OnlyIf = func() error {
-			pause, err := s.engine.pauseOf(ctx, r.Intent.Target)
-			if pause != nil {
-				wasRefused.Store(true)
-				return errPaused
-			}
-			return err
-		}
-	}
-
-	result, redirect := svc.send(ctx, p, r)
-	if wasRefused.Load() && result.Is(decide.Unprocessed) {
-		return nil, nil
-	}
-	return result, redirect
 }
 
 // leavePaused records the call's last response, or gives its grant back.
@@ -127,13 +71,25 @@ func (s *resolver) giveGrantBack(ctx context.Context, a *history.Action) error {
 
 // appendRequest records a new action. If its target is paused, the call gets no grant for it.
 func (j *journal) appendRequest(ctx, uncanceled context.Context, target string, request event) error {
-	switch pause, err := j.engine.pauseOf(ctx, target); {
+	switch pause, err := j.pauseOf(ctx, target); {
+	case err != nil && j.engine.interruption(ctx) == nil && j.wasAssumedWrongly(ctx):
+		return errStartOver // A repeated call needs no reading to return the recorded outcome.
 	case err != nil:
 		return err
 	case pause != nil:
 		return j.appendUnclaimed(uncanceled, history.Claim{Program: j.program}, request)
 	}
 	return j.append(uncanceled, j.workerClaim(), request)
+}
+
+// wasAssumedWrongly reports whether a brief read shows that the job isn't as the call has assumed.
+// It ends the assumption either way, so that [transact] doesn't wait for a failing log once more.
+func (j *journal) wasAssumedWrongly(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, maxBriefCheck)
+	defer cancel()
+
+	assumed := j.state.Head
+	return j.read(ctx) == nil && j.state.Head != assumed
 }
 
 // parkedFor returns when a paused action needs its next check: to expire, to be looked up, or to be
@@ -159,7 +115,7 @@ func (j *journal) withPause(ctx context.Context, a *history.Action) Outcome {
 	if !out.AutoResolves || !j.state.Idle() {
 		return out
 	}
-	if pause, _ := j.engine.pauseOf(ctx, a.Target()); pause != nil { // Without it, the outcome is still true.
+	if pause, _ := j.pauseOf(ctx, a.Target()); pause != nil { // Without it, the outcome is still true.
 		out.explainPause(pause)
 	}
 	return out

@@ -4,29 +4,31 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"time"
 
-	"github.com/intentlog/intentlog/internal/backoff"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/ids"
 	"github.com/intentlog/intentlog/internal/storeadmin"
 	"github.com/intentlog/intentlog/store"
 )
 
-// readingLifetime is how long after a read of the pauses began its result may allow a request.
+// readingLifetime is how long after a reading began a later check may still use it.
 const readingLifetime = 1500 * time.Millisecond
 
-// A reading is one read of the pauses, which all calls on the store's handle share.
+// A reading is one read of the pauses. It doesn't change once it has ended.
 type reading struct {
-	begun time.Time
-	done  chan struct{} // The fields below are set before it is closed.
+	number int // in the order in which the readings began
+	begun  time.Time
 
-	isComplete bool
-	pauses     history.Pauses
-	clock      clock
+	err     error
+	head    store.Head
+	all     history.Pauses
+	lasting history.Pauses
+	clock   clock
 }
 
-// timeLeft returns for how long the reading can still be used. r may be nil.
+// timeLeft returns for how long a new check can still use the reading. r may be nil.
 func (r *reading) timeLeft() time.Duration {
 	if r == nil || time.Now().Before(r.begun) { // The latter happens in a test with a fake clock.
 		return 0
@@ -34,99 +36,138 @@ func (r *reading) timeLeft() time.Duration {
 	return readingLifetime - elapsed(r.begun)
 }
 
-// state reports whether the read has ended, and whether it has succeeded.
-func (r *reading) state() (hasEnded, isComplete bool) {
-	select {
-	case <-r.done:
-		return true, r.isComplete
-	default:
-		return false, false
+// pauseOf returns the pause that covers a target, or nil.
+func (r *reading) pauseOf(target string) *history.Pause {
+	return r.lasting.At(r.clock.earliest()).Of(target)
+}
+
+// readings is what the calls on one handle of a store know about the pauses.
+type readings struct {
+	mu      sync.Mutex
+	count   int           // of the readings that have begun
+	running *reading      // the latest, unless it has ended
+	last    *reading      // the latest that has succeeded
+	failed  *reading      // the latest that has failed, unless its caller had left
+	ended   chan struct{} // closed when any reading ends; nil unless a call is waiting for that
+}
+
+func (e *Engine) readings() *readings {
+	for {
+		if shared := e.sharedReadings.Load(); shared != nil {
+			return (*shared).(*readings)
+		}
+		e.sharedReadings.CompareAndSwap(nil, new(any(&readings{})))
 	}
 }
 
-// ForgetPauses makes the next call on the store's handle read the pauses again.
-func (e *Engine) ForgetPauses() { e.reading.Store(&reading{}) }
+// ForgetPauses makes the next check on the store's handle read the pauses again.
+func (e *Engine) ForgetPauses() { e.sharedReadings.Store(nil) }
 
-// pauseOf returns the pause that covers a target, or nil. If the pauses can't be read, it keeps
-// trying for as long as an append would.
-func (e *Engine) pauseOf(ctx context.Context, target string) (*history.Pause, error) {
-	begun := time.Now()
-	for tries := 0; ; {
-		r, err := e.readPauses(ctx)
-		switch {
-		case r != nil:
-			return r.pauses.At(r.clock.earliest()).Of(target), nil
-		case err == nil && e.interruption(ctx) == nil && elapsed(begun) < maxStoreCall:
-			continue
-		case err == nil:
-			err = errSlowReading
-		}
-
-		failure := fmt.Errorf("nothing is sent until the pauses can be read: %w", PauseError(err))
-		if !isTransient(err) {
-			return nil, failure
-		}
-		if e.interruption(ctx) == nil {
-			e.appendErr.Store(&failure)
-		}
-		if elapsed(begun) >= maxStoreCall {
-			return nil, failure
-		}
-		if err := e.sleep(ctx, backoff.Exponential(minBackoff/10, time.Second, tries), nil); err != nil {
-			return nil, e.ExplainDelay(err)
-		}
-		tries++
-	}
-}
-
-var errSlowReading = fmt.Errorf("the log takes more than %v to read job %q", readingLifetime, ids.Pauses)
-
-// readPauses returns a reading that is still good. It returns neither a reading nor an error if
-// another call's read was of no use. That call's error may not apply to this one.
+// readPauses returns a reading that is younger than [readingLifetime], or one that began during this
+// call. The latter may have taken any time, or nothing could be sent through a slow log.
 func (e *Engine) readPauses(ctx context.Context) (*reading, error) {
-	shared := e.reading.Load()
-	r, _ := shared.(*reading)
-	if left := r.timeLeft(); left > 0 {
-		switch hasEnded, isComplete := r.state(); {
-		case isComplete:
-			return r, nil
-		case !hasEnded:
-			_ = e.sleep(ctx, left, r.done) // The caller notices an interruption.
-			return nil, nil
+	all := e.readings()
+	all.mu.Lock()
+	defer all.mu.Unlock()
+
+	before := all.count
+	isNew := func(r *reading) bool { return r != nil && r.number > before }
+	for {
+		var err error
+		switch {
+		case isNew(all.last) || all.last.timeLeft() > 0:
+			return all.last, nil
+		case isNew(all.failed):
+			return nil, all.failed.err
+		case all.running.timeLeft() > 0 && !e.readsAlone:
+			err = all.await(ctx, e)
+		default:
+			err = all.read(ctx, e)
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+}
+
+// await waits until a reading ends, or the one that is running gets old. It releases mu meanwhile.
+func (all *readings) await(ctx context.Context, e *Engine) error {
+	if all.ended == nil {
+		all.ended = make(chan struct{})
+	}
+	ended := all.ended
+	left := all.running.timeLeft()
+
+	all.mu.Unlock()
+	defer all.mu.Lock()
+	return e.sleep(ctx, left, ended)
+}
+
+// read makes a new reading. It releases mu meanwhile.
+func (all *readings) read(ctx context.Context, e *Engine) error {
+	all.count++
+	r := &reading{number: all.count, begun: time.Now(), err: ErrGoexit}
+	previous := all.last
+	all.running = r
+
+	all.mu.Unlock()
+	defer func() {
+		all.mu.Lock()
+		all.end(r)
+	}()
+	r.err = r.read(storeadmin.AsPauseCheck(ctx), e, previous)
+	return r.err
+}
+
+// end shares the result of a reading with the calls that wait for one.
+func (all *readings) end(r *reading) {
+	switch {
+	case r.err == nil && (all.last == nil || all.last.number < r.number):
+		all.last = r
+	case r.err != nil && !isInterruption(r.err):
+		all.failed = r
+	}
+
+	if all.running == r {
+		all.running = nil
+	}
+	if all.ended != nil {
+		close(all.ended)
+		all.ended = nil
+	}
+}
+
+// read fills r from the store. The job has an event for each pause and resume that there ever was,
+// so it is loaded only if it has changed since the previous reading, which may be nil.
+func (r *reading) read(ctx context.Context, e *Engine, previous *reading) error {
+	if previous != nil {
+		var now time.Time
+		err := e.CallStore(ctx, func(ctx context.Context) (err error) {
+			now, err = e.store.Append(ctx, ids.Pauses, previous.head, nil, store.Index{})
+			return err
+		})
+		if err == nil {
+			r.set(previous.head, previous.all, now)
+			return nil
+		}
+		if !errors.Is(err, store.ErrConflict) {
+			return fmt.Errorf("read job %q: %w", ids.Pauses, err)
 		}
 	}
 
-	ctx = storeadmin.AsPauseCheck(ctx)
 	j := e.newJournal(ids.Pauses)
-	r, err := e.share(shared, j, func() error { return j.read(ctx) })
-	if !errors.Is(err, errSlowReading) {
-		return r, err
+	if err := j.read(ctx); err != nil {
+		return err
 	}
-
-	// It is quicker to ask whether the job has changed since.
-	return e.share(e.reading.Load(), j, func() error { return j.write(ctx, j.state.Head, nil, store.Index{}) })
+	r.set(j.state.Head, j.state.Pauses, j.clock.earliest())
+	return nil
 }
 
-// share replaces the shared reading with the one that read leaves in j, unless another call has
-// replaced it first.
-func (e *Engine) share(shared any, j *journal, read func() error) (*reading, error) {
-	r := &reading{begun: time.Now(), done: make(chan struct{})}
-	if !e.reading.CompareAndSwap(shared, r) {
-		return nil, nil
-	}
-	defer close(r.done)
-
-	if err := read(); err != nil {
-		return nil, err
-	}
-	if r.timeLeft() <= 0 {
-		return nil, errSlowReading
-	}
-
-	r.isComplete = true
-	r.pauses = j.state.Pauses.At(j.clock.earliest())
-	r.clock = j.clock
-	return r, nil
+func (r *reading) set(head store.Head, all history.Pauses, now time.Time) {
+	r.head = head
+	r.all = all
+	r.lasting = all.At(now)
+	r.clock.set(now, r.begun)
 }
 
 // PauseError adds advice to an error of reading [ids.Pauses], if that job is damaged or too new. The
@@ -140,23 +181,4 @@ func PauseError(err error) error {
 		return fmt.Errorf("%v; upgrade this program", err)
 	}
 	return err
-}
-
-// Viewer is the part of a [store.WorkerStore] that reads a job for display.
-type Viewer interface {
-	View(ctx context.Context, job string) (store.History, error)
-}
-
-// ViewPauses returns all pauses for display, including those that have ended, and the store's time.
-// It may miss the latest ones, so it must never allow a request.
-func ViewPauses(ctx context.Context, log Viewer) (_ history.Pauses, now time.Time, _ error) {
-	h, err := log.View(ctx, ids.Pauses)
-	var all history.Pauses
-	if err == nil {
-		all, err = history.ReadPauses(&h)
-	}
-	if err != nil {
-		return nil, h.Now, fmt.Errorf("read the pauses: %w", PauseError(err))
-	}
-	return all, h.Now, nil
 }

@@ -56,6 +56,8 @@ type resolver struct {
 	postponed *limit.DelayError // see Outcome.Postponed
 
 	pause       *history.Pause // as of the last check; nil if the target wasn't paused
+	checkedAt   time.Time      // when a check last found no pause
+	clearedAt   time.Time      // when the store confirmed the claim that last passed [resolver.checkAfterClaim]
 	isRecording bool           // the resolver belongs to [Engine.Record]
 
 	place      Place // nil unless Run's scheduler has started the resolver
@@ -143,8 +145,9 @@ func (s *resolver) step(ctx context.Context) (done bool, err error) {
 		return false, s.yield(ctx)
 	}
 
-	if waitsForResume(next) {
-		if err := s.heedPauseUnlessInterrupted(ctx); err != nil {
+	isJustRecorded := s.steps == 0 && next.Verb == decide.Send && s.mayBegin(a) // after a check of its own
+	if waitsForResume(next) && !isJustRecorded {
+		if err := s.heedPause(ctx); err != nil {
 			return true, err
 		}
 	}

@@ -65,13 +65,7 @@ func (s *resolver) send(ctx context.Context, a *history.Action) error {
 
 	// Then claim the request in the log, or check that the call's claim is still the latest.
 	// A pause may have begun during any of these waits.
-	if err := s.heedPauseUnlessInterrupted(ctx); err != nil {
-		return err
-	}
-	err = withPauseCheck(
-		func() error { return s.secureClaim(context.WithoutCancel(ctx)) },
-		func() error { return s.heedPauseUnlessInterrupted(ctx) },
-	)
+	err = s.secureClaim(context.WithoutCancel(ctx), func() error { return s.heedPause(ctx) })
 	if err != nil {
 		return err
 	}
@@ -264,29 +258,37 @@ const moment = 100 * time.Millisecond
 
 // secureClaim makes the store confirm that the call knows the job's whole history. If the call has
 // no unused grant, as before a retry, it does that with the append that grants one. However long
-// the call has waited before, only a quick check for a pause follows this before it sends.
+// the call has waited before, that confirmation is fresh when it sends. heedPause checks for a
+// pause: see pausecheck.go.
 //
 // A nil error doesn't mean that the call may send. The request may no longer be due, or the job may
 // have changed while an acknowledgment was lost, so the caller must check mayBegin and decide
 // again.
-func (s *resolver) secureClaim(ctx context.Context) error {
-	// The append that recorded a new action is such a confirmation, so a call without trouble needs
-	// no further round trip.
-	isJustRecorded := s.steps == 0 && elapsed(s.journal.appendedAt) < moment
-
-	a := s.journal.state.Action(s.action)
-	switch {
+func (s *resolver) secureClaim(ctx context.Context, heedPause func() error) error {
+	var confirmedAt time.Time
+	switch a := s.journal.state.Action(s.action); {
 	case !s.mayBegin(a):
+		if elapsed(s.checkedAt) > moment {
+			if err := heedPause(); err != nil {
+				return err
+			}
+		}
+
 		next := decide.Next(s.facts(a))
 		if next.Verb != decide.Send {
 			return nil
 		}
-		return s.appendClaim(ctx, a, next)
-	case isJustRecorded:
-		return nil
-	default:
-		return s.journal.verify(ctx)
+		if err := s.appendClaim(ctx, a, next); err != nil {
+			return err
+		}
+		confirmedAt = s.journal.appendedAt
+
+	case s.steps == 0:
+		// The append that recorded a new action is such a confirmation, so a call without trouble
+		// needs no further round trip.
+		confirmedAt = s.journal.appendedAt
 	}
+	return s.checkAfterClaim(confirmedAt, heedPause, func() error { return s.journal.verify(ctx) })
 }
 
 // appendClaim appends the events that give this call a grant for one request. Usually that is a new

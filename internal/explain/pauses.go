@@ -16,7 +16,7 @@ import (
 )
 
 // PauseEffect says what a pause does, and what it doesn't.
-const PauseEffect = "No request to the target is started until the pause ends. Requests are still recorded, and lookups go on. " +
+const PauseEffect = "No new request to the target is started until the pause ends. Requests are still recorded, and lookups go on. " +
 	"Time doesn't stop: requests expire, and one that is in doubt can outlive its idempotency key, and then needs a decision."
 
 // Pause is a pause that lasts, as operators see it.
@@ -29,24 +29,23 @@ type Pause struct {
 
 // Text says what is paused, by whom and why, and how many jobs wait.
 func (p Pause) Text() string {
-	text := fmt.Sprintf("%s since %s", withSignature(Plain(p.Target)+" is paused", p.By, ""), Clock(p.Since, p.now))
+	period := " since " + Clock(p.Since, p.now)
 	if !p.End.IsZero() {
-		text += ", until " + Clock(p.End, p.now)
+		period += ", until " + Clock(p.End, p.now)
 	}
-	return sentence(withSignature(text, "", p.Why)) + " " + Count(p.Waiting, "job waits", "jobs wait") + " for it."
+	return sentence(signed(Plain(p.Target)+" is paused", period, p.Owners)) + " " + Count(p.Waiting, "job waits", "jobs wait") + " for it."
 }
 
 // IsForgotten reports whether the pause would never end by itself, and has lasted for over an hour.
 func (p Pause) IsForgotten() bool { return p.End.IsZero() && p.now.Sub(p.Since) > forgottenAfter }
 
-func withSignature(text, by, why string) string {
-	if by != "" {
-		text += " by " + Plain(by)
+// signed is like [history.Sign], but makes the names and reasons safe to show.
+func signed(text, period string, owners []history.Owner) string {
+	safe := make([]history.Owner, len(owners))
+	for i, o := range owners {
+		safe[i] = history.Owner{By: Plain(o.By), Why: Plain(o.Why)}
 	}
-	if why != "" {
-		text += ": " + Plain(why)
-	}
-	return text
+	return history.Sign(text, period, safe)
 }
 
 func sentence(text string) string { return strings.TrimSuffix(text, ".") + "." }
@@ -71,7 +70,7 @@ func (o *Overview) readPauses(ctx context.Context, log store.WorkerStore) error 
 
 // Pauses returns the pauses that cover some of the targets that a [Query] would select.
 func (o *Overview) Pauses(target string) (all []Pause) {
-	selected := history.Pause{PauseChange: history.PauseChange{Target: target}}
+	selected := history.Pause{Target: target}
 	for _, p := range o.pauses {
 		if !p.Covers(target) && !selected.Covers(p.Target) {
 			continue
@@ -116,7 +115,7 @@ func PauseNote(ctx context.Context, log store.WorkerStore, t *Timeline) string {
 	if p == nil {
 		return ""
 	}
-	return sentence(withSignature("Nothing is sent for this job while "+Plain(p.Target)+" is paused", p.By, p.Why))
+	return sentence(signed("Nothing is sent for this job while "+Plain(p.Target)+" is paused", "", p.Owners))
 }
 
 // MissesEveryTarget returns a warning if no request in the log is for a target that a pause covers.
@@ -170,5 +169,5 @@ func (n *narrator) pauseChanged(c history.PauseChange) {
 	if c.UntilMS != 0 {
 		text += " until " + Clock(time.UnixMilli(c.UntilMS), n.now)
 	}
-	n.add(Step{Text: sentence(withSignature(text, c.By, c.Why))})
+	n.add(Step{Text: sentence(signed(text, "", []history.Owner{{By: c.By, Why: c.Why}}))})
 }

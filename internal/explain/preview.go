@@ -88,8 +88,7 @@ func (l *Later) add(t *Timeline, first *history.Action, except map[string]bool) 
 	after := t.Job.After(first)
 	for i := range after {
 		a := &after[i]
-		needsDecision := a.Status == history.Held && a.Hold.Manual
-		if except[a.ID] || needsDecision || t.CancelVerdict(a) == "" {
+		if except[a.ID] || !t.willBeSent(a) {
 			continue
 		}
 
@@ -99,6 +98,12 @@ func (l *Later) add(t *Timeline, first *history.Action, except map[string]bool) 
 			l.Example = strings.Clone(a.ID)
 		}
 	}
+}
+
+// willBeSent reports whether workers may send an action's request without anybody's decision.
+func (t *Timeline) willBeSent(a *history.Action) bool {
+	needsDecision := a.Status == history.Held && a.Hold.Manual
+	return !needsDecision && t.CancelVerdict(a) != ""
 }
 
 // String warns that jobs continue after their selected requests have ended.

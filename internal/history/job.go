@@ -49,6 +49,7 @@ type Job struct {
 	contradictions int              // number of actions with a Contradiction
 	byID           map[string]int   // index in Actions
 	byKey          map[string][]int // indexes in Actions; see [Job.MayHaveKey]
+	lastPause      map[string]int   // index in Pauses, by pattern in lowercase
 	unstamped      []string         // IDs of the actions that were changed by Unstamped events
 }
 

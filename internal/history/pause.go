@@ -26,10 +26,35 @@ type PauseChange struct {
 
 // Pause is a period in which no request is started to the targets that match a pattern.
 type Pause struct {
-	PauseChange           // the latest one that paused
-	ID          string    // of the event that began the period
-	Since       time.Time // by the store's clock
-	End         time.Time // zero if it lasts until it is resumed
+	Target string    // the pattern
+	Owners []Owner   // all who have paused during the period, in order; never empty
+	Resume bool      // a resume has ended it
+	ID     string    // of the event that began the period
+	Since  time.Time // by the store's clock
+	End    time.Time // zero if it lasts until it is resumed
+}
+
+// Owner is somebody who has asked for a pause, with their latest reason. Both may be empty.
+type Owner struct{ By, Why string }
+
+// is reports whether two owners are known to be the same person.
+func (o Owner) is(other Owner) bool {
+	name := strings.TrimSpace(o.By)
+	return name != "" && strings.EqualFold(name, strings.TrimSpace(other.By))
+}
+
+// MayShorten reports whether a further pause by the given name may bring the end forward. Otherwise
+// a brief pause for maintenance would end another operator's "do not resume".
+func (p *Pause) MayShorten(by string) bool {
+	return len(p.Owners) == 1 && p.Owners[0].is(Owner{By: by})
+}
+
+func (p *Pause) addOwner(o Owner) {
+	if i := slices.IndexFunc(p.Owners, func(other Owner) bool { return other == o || other.is(o) }); i >= 0 {
+		p.Owners[i] = o
+	} else {
+		p.Owners = append(p.Owners, o)
+	}
 }
 
 // Covers reports whether the pause applies to a target, or to all targets that match a pattern.
@@ -45,14 +70,32 @@ func (p *Pause) IsOver(now time.Time) bool {
 
 // String says who has paused what, and why.
 func (p *Pause) String() string {
-	text := fmt.Sprintf("%q is paused", p.Target)
-	if p.By != "" {
-		text += " by " + p.By
-	}
+	var until string
 	if !p.End.IsZero() {
-		text += " until " + p.End.UTC().Format(time.RFC3339)
+		until = " until " + p.End.UTC().Format(time.RFC3339)
 	}
-	return strings.TrimSuffix(text+": "+p.Why, ": ")
+	return Sign(fmt.Sprintf("%q is paused", p.Target), until, p.Owners)
+}
+
+// Sign adds the names and reasons of a pause's owners to a text. period follows the first name.
+func Sign(text, period string, owners []Owner) string {
+	for i, o := range owners {
+		if i > 0 {
+			text = strings.TrimSuffix(text, ".") + "; also"
+			period = ""
+		}
+		switch {
+		case o.By != "":
+			text += " by " + o.By
+		case i > 0:
+			text += " without a name"
+		}
+		text += period
+		if o.Why != "" {
+			text += ": " + o.Why
+		}
+	}
+	return text
 }
 
 // Pauses is a list of pauses, in the order in which they began.
@@ -104,7 +147,11 @@ func (j *Job) changePause(r *store.Record, c PauseChange) error {
 	}
 
 	at := since(r.CommitMS)
-	p := j.Pauses.Named(c.Target)
+	key := strings.ToLower(c.Target)
+	var p *Pause
+	if i, ok := j.lastPause[key]; ok {
+		p = &j.Pauses[i]
+	}
 	if c.Resume {
 		if p != nil && !p.IsOver(at) {
 			p.Resume = true
@@ -114,10 +161,15 @@ func (j *Job) changePause(r *store.Record, c PauseChange) error {
 	}
 
 	if p == nil || p.IsOver(at) {
+		if j.lastPause == nil {
+			j.lastPause = map[string]int{}
+		}
+		j.lastPause[key] = len(j.Pauses)
 		j.Pauses = append(j.Pauses, Pause{ID: r.EventID, Since: at})
 		p = &j.Pauses[len(j.Pauses)-1]
 	}
-	p.PauseChange = c
+	p.Target = c.Target
+	p.addOwner(Owner{c.By, c.Why})
 	p.End = time.Time{}
 	if c.UntilMS != 0 {
 		p.End = time.UnixMilli(c.UntilMS)

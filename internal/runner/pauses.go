@@ -3,6 +3,7 @@ package runner
 import (
 	"context"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -44,6 +45,7 @@ func (p *pauses) set(lasting history.Pauses, haveEnded bool) {
 // pauseWatcher is the state of [Runner.watchPauses]. Its maps are by the ID of a pause.
 type pauseWatcher struct {
 	*Runner
+	view      engine.PauseView
 	isHandled map[string]bool      // the pause has ended, and its jobs are due again
 	loggedAt  map[string]time.Time // for the pauses that last
 }
@@ -62,7 +64,7 @@ func (w *pauseWatcher) check(ctx context.Context) {
 	var all history.Pauses
 	var now time.Time
 	err := w.Engine.CallStore(ctx, func(ctx context.Context) (err error) {
-		all, now, err = engine.ViewPauses(ctx, w.Log)
+		all, now, err = w.view.Read(ctx, w.Log)
 		return err
 	})
 	if err != nil {
@@ -101,7 +103,12 @@ func (w *pauseWatcher) remind(ctx context.Context, lasting history.Pauses) {
 			continue
 		}
 
-		attrs := []any{"target", p.Target, "by", p.By, "why", p.Why, "since", p.Since}
+		var by, why []string
+		for _, o := range p.Owners {
+			by = append(by, o.By)
+			why = append(why, o.Why)
+		}
+		attrs := []any{"target", p.Target, "by", strings.Join(by, "; "), "why", strings.Join(why, "; "), "since", p.Since}
 		if !p.End.IsZero() {
 			attrs = append(attrs, "until", p.End)
 		}

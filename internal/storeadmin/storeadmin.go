@@ -19,6 +19,9 @@ type Extras struct {
 	// ViewAll is like calling View for each job. It fails if one of those calls would fail.
 	ViewAll func(ctx context.Context, jobs []string) ([]store.History, error)
 
+	// ViewHead returns where the history that View would return ends, and the store's time.
+	ViewHead func(ctx context.Context, job string) (store.Head, time.Time, error)
+
 	// ViewEach is to Scan what View is to Load: it never writes to the log, and may miss recent
 	// appends by other processes. Only a store whose Scan needs write permission sets it.
 	ViewEach func(ctx context.Context, all bool, fn func(store.History) error) error
@@ -45,8 +48,13 @@ type Extras struct {
 	// calls Due. Only a store that doesn't record the schedule in the log sets it.
 	KeepsSchedule func() bool
 
-	// Reading is where the engine keeps its last reading of the pauses. [NewOffer] sets it.
-	Reading *atomic.Value
+	// Readings is where the engine keeps its readings of the pauses. [NewOffer] sets it. A store that
+	// finds them unreliable stores nil, which makes later checks read again.
+	Readings *atomic.Pointer[any]
+
+	// InMemory reports that reads cost nothing, so that no call needs to wait for another's reading
+	// of the pauses. Tests use such a store in several synctest bubbles, which can't share a channel.
+	InMemory bool
 
 	// Retention is how long a log that deletes jobs by itself keeps them.
 	Retention time.Duration
@@ -93,7 +101,7 @@ type Offer struct{ extras Extras }
 
 // NewOffer returns an Offer of extras.
 func NewOffer(extras Extras) Offer {
-	extras.Reading = new(atomic.Value)
+	extras.Readings = new(atomic.Pointer[any])
 	return Offer{extras}
 }
 
@@ -103,8 +111,10 @@ type pauseCheckKey struct{}
 
 // AsPauseCheck marks a Load or an empty Append of the job of the pauses as the check before a
 // request. Such a call need only reflect the events that an unmarked empty Append has confirmed, so
-// a store may answer it while that job is unreachable. A wrapper that loses the mark is merely
-// slower, whereas one that hid a field of [Extras] from the process that pauses would be unsafe.
+// a store may answer it while that job is unreachable. It comes with an append of the request's own
+// job, so a store needn't prove once more that its server is current. A wrapper that loses the mark
+// is merely slower, whereas one that hid a field of [Extras] from the process that pauses would be
+// unsafe.
 func AsPauseCheck(ctx context.Context) context.Context {
 	return context.WithValue(ctx, pauseCheckKey{}, true)
 }

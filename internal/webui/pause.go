@@ -62,12 +62,40 @@ func (srv *server) resume(w http.ResponseWriter, r *http.Request, common form) e
 		return srv.showOverview(w, r, f)
 	}
 
-	if err := engine.New(srv.log, engine.Options{}).Resume(ctx, target, explain.Trim(f.by), ""); err != nil {
+	release := explain.CountRelease(ctx, srv.log, all.At(now), target)
+	ended, err := engine.New(srv.log, engine.Options{}).Resume(ctx, target, explain.Trim(f.by), "")
+	if err != nil {
+		if ended != nil {
+			f.Notice = release.Text(ended)
+		}
 		f.status = http.StatusConflict
 		f.Field = "resume"
 		f.Error = "Requests may still be waiting: " + explain.Line(err.Error(), 700)
 		return srv.showOverview(w, r, f)
 	}
-	redirect(w, "./")
+	if ended == nil {
+		redirect(w, "./")
+		return nil
+	}
+
+	result := release.Values()
+	result.Set("resumed", ended.ID)
+	redirect(w, "./?"+result.Encode())
 	return nil
+}
+
+// resumeNotice returns what the page that follows a resume says about it, and "" for other pages.
+func (srv *server) resumeNotice(r *http.Request) string {
+	result := r.URL.Query()
+	if !result.Has("resumed") {
+		return ""
+	}
+
+	all, _, _ := engine.ViewPauses(r.Context(), srv.log) // The overview shows a failure.
+	for _, p := range all {
+		if p.ID == result.Get("resumed") && p.Resume && all.Named(p.Target).ID == p.ID {
+			return explain.ParseRelease(result).Text(&p)
+		}
+	}
+	return ""
 }

@@ -3,14 +3,17 @@ package webui_test
 import (
 	"net/http"
 	"net/url"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/webui"
+	"github.com/intentlog/intentlog/recovery"
 )
 
 func TestPauseAndResume(t *testing.T) {
@@ -44,9 +47,14 @@ func TestPauseAndResume(t *testing.T) {
 		pause("bank", "another bug", "2000-01-02 14:05")
 		status, page = ask(t, w, "/resume", formOf(first))
 		require.Equal(t, http.StatusConflict, status)
-		status, _ = ask(t, w, "/resume", formOf(page))
+		require.NoError(t, recovery.Pause(t.Context(), w.Log(), "bank", intentlog.Cancellation{By: "bob", Why: "<i>"}, time.Now().Add(time.Minute)))
+		status, page = ask(t, w, "/resume", formOf(page))
+		require.Equal(t, http.StatusConflict, status)
+		require.Contains(t, page, "14:05 UTC: another bug; also by bob: &lt;i&gt;.")
+		status, next := ask(t, w, "/resume", formOf(page))
 		require.Equal(t, http.StatusSeeOther, status)
-		_, page = ask(t, w, "/", nil)
+		_, page = ask(t, w, strings.TrimPrefix(next, "."), nil)
+		require.Contains(t, page, "It was paused by ada: another bug; also by bob: &lt;i&gt;. This releases 1 request. By action: charge (1).")
 		require.NotContains(t, page, "is paused")
 
 		pause("bnak", "wrong prices", "4h")

@@ -63,7 +63,7 @@ func askWith(t *testing.T, h host, opts webui.Options, path string, form url.Val
 	answer := httptest.NewRecorder()
 	w, _ := h.(*worker.Worker)
 	webui.Handler(h.Log(), w, opts).ServeHTTP(answer, r)
-	return answer.Code, answer.Body.String()
+	return answer.Code, answer.Header().Get("Location") + answer.Body.String()
 }
 
 func filled(t *testing.T, n int) *bareLog {

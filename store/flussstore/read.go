@@ -77,24 +77,39 @@ func (s *Store) View(ctx context.Context, job string) (store.History, error) {
 	return h, nil
 }
 
-func (s *Store) view(ctx context.Context, name string) (h store.History, err error) {
+func (s *Store) view(ctx context.Context, name string) (store.History, error) {
+	j, err := s.viewState(ctx, name)
+	if err != nil {
+		return store.History{}, err
+	}
+	return s.history(ctx, name, &j)
+}
+
+// viewHead is the ViewHead of [storeadmin.Extras].
+func (s *Store) viewHead(ctx context.Context, name string) (store.Head, time.Time, error) {
+	j, err := s.viewState(ctx, name)
+	if err == nil && j.isSummary() { // a summary doesn't include the last event's ID
+		h, err := s.history(ctx, name, &j)
+		return h.Head, h.Now, err
+	}
+	return j.Head, s.now(s.bucketOf(name)), err
+}
+
+func (s *Store) viewState(ctx context.Context, name string) (j job, err error) {
 	if err := s.usable(ctx); err != nil {
-		return h, err
+		return j, err
 	}
 	b := s.bucketOf(name)
-	j, err := s.findToAnswer(ctx, b, keyOf(name))
+	j, err = s.findToAnswer(ctx, b, keyOf(name))
 	if err != nil {
-		return h, err
+		return j, err
 	}
 
 	expired, err := s.hasExpired(ctx, &j, s.now(b))
-	if err != nil {
-		return h, err
-	}
 	if expired {
 		j = job{lastMS: j.lastMS + maxEarly.Milliseconds()}
 	}
-	return s.history(ctx, name, &j)
+	return j, err
 }
 
 // findToAnswer returns a job's state for View. Memory never shows that a job doesn't exist, since

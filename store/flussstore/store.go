@@ -174,7 +174,7 @@ func (s *Store) attach(ctx context.Context, log table, o Options) (err error) {
 	s.ended = newSideTable(s.client, info, "ended", endedDescriptor(info))
 	s.heartbeats.table = newSideTable(s.client, info, "heartbeats", heartbeatsDescriptor(info))
 	s.adminOffer = storeadmin.NewOffer(storeadmin.Extras{
-		ViewEach: s.viewEach, Workers: s.listWorkers, Ping: s.ping, KeepsSchedule: s.keepsSchedule, Retention: s.retention,
+		ViewEach: s.viewEach, ViewHead: s.viewHead, Workers: s.listWorkers, Ping: s.ping, KeepsSchedule: s.keepsSchedule, Retention: s.retention,
 		Loss: s.loss, IgnoreLoss: s.ignoreLoss, AcceptLoss: s.acceptLoss, LastSurvivor: s.lastSurvivor,
 	})
 

@@ -62,7 +62,9 @@ type adminOffer = storeadmin.Offer
 
 func newHandle(l *log) *Store {
 	s := &Store{log: l}
-	s.adminOffer = storeadmin.NewOffer(storeadmin.Extras{Workers: s.listWorkers, Erase: s.erase, JobsBetween: s.jobsBetween})
+	s.adminOffer = storeadmin.NewOffer(storeadmin.Extras{
+		ViewHead: s.viewHead, Workers: s.listWorkers, Erase: s.erase, JobsBetween: s.jobsBetween, InMemory: true,
+	})
 	return s
 }
 
@@ -158,6 +160,14 @@ func (s *Store) View(ctx context.Context, job string) (store.History, error) {
 	return do(ctx, s, "View", job, nil, func(l *log, now time.Time) (store.History, error) {
 		return l.history(job, now), nil
 	})
+}
+
+// viewHead is the ViewHead of [storeadmin.Extras].
+func (s *Store) viewHead(ctx context.Context, job string) (store.Head, time.Time, error) {
+	h, err := do(ctx, s, "View", job, nil, func(l *log, now time.Time) (store.History, error) {
+		return store.History{Head: l.head(job), Now: now}, nil
+	})
+	return h.Head, h.Now, err
 }
 
 func (l *log) history(job string, now time.Time) store.History {

@@ -146,6 +146,8 @@ func (s *Store) checkServer(ctx context.Context, c *pgx.Conn) error {
 	case lostEvent != "" && !s.opts.AllowRegressed:
 		return lossError(lostEvent)
 	}
+
+	s.noteServer(state.instance)
 	return nil
 }
 

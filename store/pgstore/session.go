@@ -66,14 +66,44 @@ func ignore(row) error { return nil }
 // last step. On the readers pool it retries once if the connection turns out to be dead, so those
 // statements must be safe to repeat.
 func (s *Store) run(ctx context.Context, pool *pgxpool.Pool, fn func(row) error, steps ...step) error {
+	acquire := func() (*pgxpool.Conn, error) { return s.acquire(ctx, pool) }
+	return s.runWith(ctx, acquire, pool == s.readers, fn, steps...)
+}
+
+// A runner is [Store.read] or [Store.runSoon].
+type runner func(ctx context.Context, fn func(row) error, steps ...step) error
+
+// read is run on the readers pool.
+func (s *Store) read(ctx context.Context, fn func(row) error, steps ...step) error {
+	return s.run(ctx, s.readers, fn, steps...)
+}
+
+// runSoon is like read, but borrows a connection of the writer if all readers stay busy, as they do
+// during long scans. It is for the short checks that come before a request.
+func (s *Store) runSoon(ctx context.Context, fn func(row) error, steps ...step) error {
+	const patience = 50 * time.Millisecond
+	acquire := func() (*pgxpool.Conn, error) {
+		brief, cancel := context.WithTimeout(ctx, patience)
+		defer cancel()
+
+		c, err := s.acquire(brief, s.readers)
+		if err != nil && brief.Err() != nil {
+			return s.acquire(ctx, s.writer)
+		}
+		return c, err
+	}
+	return s.runWith(ctx, acquire, true, fn, steps...)
+}
+
+func (s *Store) runWith(ctx context.Context, acquire func() (*pgxpool.Conn, error), isRepeatable bool, fn func(row) error, steps ...step) error {
 	rows := 0
 	count := func(r row) error {
 		rows++
 		return fn(r)
 	}
 
-	for again := pool == s.readers; ; again = false {
-		c, err := s.acquire(ctx, pool)
+	for again := isRepeatable; ; again = false {
+		c, err := acquire()
 		if err != nil {
 			return err
 		}

@@ -45,6 +45,7 @@ type Store struct {
 	locked      sync.Map      // IDs of jobs that were found locked by a user's transaction
 	identity    atomic.Pointer[identity]
 	marks       marks
+	lastServer  lastServer
 	expired     atomic.Pointer[cursor]
 	queue       queue
 	texts       sync.Map       // caches the results of [Store.text]
@@ -121,7 +122,7 @@ func New(ctx context.Context, pool *pgxpool.Pool, opts *Options) (*Store, error)
 func start(ctx context.Context, config *pgxpool.Config, opts *Options) (*Store, error) {
 	s := &Store{}
 	s.adminOffer = storeadmin.NewOffer(storeadmin.Extras{
-		ViewAll: s.viewAll, ScanResolved: s.scanResolved, Workers: s.listWorkers,
+		ViewAll: s.viewAll, ViewHead: s.viewHead, ScanResolved: s.scanResolved, Workers: s.listWorkers,
 		Reindex: s.reindex, Loss: s.readLoss, AcceptLoss: s.acceptLoss,
 		Erase: s.erase, JobsBetween: s.jobsBetween,
 	})

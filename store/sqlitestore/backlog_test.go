@@ -20,6 +20,7 @@ import (
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/test/alloctest"
+	"github.com/intentlog/intentlog/internal/test/sqltest"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/recovery"
 	"github.com/intentlog/intentlog/store"
@@ -229,4 +230,9 @@ func TestWorkerBesideLoopRepeatsNoLookup(t *testing.T) {
 		runFor(24 * time.Hour / 10)
 		require.GreaterOrEqual(t, lookups.Load(), int64(jobs))
 	})
+}
+
+func TestSendWhileScansHoldReaders(t *testing.T) {
+	t.Parallel()
+	sqltest.SendsDuringScans(t, open(t, filepath.Join(t.TempDir(), "intents.db"), nil), 8)
 }

@@ -198,6 +198,13 @@ func (s *Store) View(ctx context.Context, job string) (_ store.History, err erro
 	return h, nil
 }
 
+// viewHead is the ViewHead of [storeadmin.Extras].
+func (s *Store) viewHead(ctx context.Context, job string) (store.Head, time.Time, error) {
+	var end jobEnd
+	err := s.read(ctx, end.scan, headSQL, job)
+	return end.Head, time.Now(), err
+}
+
 var errNoEvents = fmt.Errorf("%w: the index lists the job as open, but it has no events", store.ErrCorrupt)
 
 // viewAll is the ViewAll of [storeadmin.Extras].
@@ -234,7 +241,7 @@ func jsonList(list []string) string {
 // eachJob runs a query for events, which must be ordered by job and step, and calls fn per job.
 func (s *Store) eachJob(ctx context.Context, fn func(*jobReader) error, query string, args ...any) error {
 	var j *jobReader
-	err := s.read(ctx, func(r row) error {
+	err := s.readLong(ctx, func(r row) error {
 		e := scanEvent(r)
 		if j != nil && j.Job != e.JobID {
 			if err := fn(j); err != nil {
@@ -314,7 +321,7 @@ func (d *damagedJobs) add(job string, err error) {
 
 // scanResolved is the ScanResolved of [storeadmin.Extras].
 func (s *Store) scanResolved(ctx context.Context, since time.Time, fn func(store.Record) error) error {
-	return s.read(ctx, func(r row) error {
+	return s.readLong(ctx, func(r row) error {
 		e := scanEvent(r)
 		if e.err != nil {
 			return e.err

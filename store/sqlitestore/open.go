@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/gofrs/flock"
+	"golang.org/x/sync/semaphore"
 
 	"github.com/intentlog/intentlog/internal/backoff"
 	"github.com/intentlog/intentlog/internal/faillog"
@@ -100,7 +101,7 @@ func newStore(opts *Options) *Store {
 	s.adminOffer = storeadmin.NewOffer(storeadmin.Extras{
 		PostponeAll: s.postponeAll,
 
-		ViewAll: s.viewAll, ScanResolved: s.scanResolved, Workers: s.listWorkers, Reindex: s.reindex,
+		ViewAll: s.viewAll, ViewHead: s.viewHead, ScanResolved: s.scanResolved, Workers: s.listWorkers, Reindex: s.reindex,
 		Loss: s.readLoss, IgnoreLoss: s.ignoreLoss, AcceptLoss: s.acceptLoss,
 		Erase: s.erase, JobsBetween: s.jobsBetween,
 	})
@@ -224,8 +225,10 @@ func (s *Store) openReaders(ctx context.Context) error {
 		}
 	}
 
-	db.SetMaxOpenConns(connections)
-	db.SetMaxIdleConns(connections)
+	// One more connection is left for short reads, such as the checks before a request.
+	s.scans = semaphore.NewWeighted(connections)
+	db.SetMaxOpenConns(connections + 1)
+	db.SetMaxIdleConns(connections + 1)
 	s.reader.db = db
 	s.owned = append(s.owned, db)
 	return nil

@@ -9,6 +9,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	"github.com/intentlog/intentlog/internal/faillog"
 	"github.com/intentlog/intentlog/internal/sqlstore"
 	"github.com/intentlog/intentlog/internal/storeadmin"
@@ -81,8 +83,9 @@ type Store struct {
 	opts       Options
 	path       string // of the database
 	reader     pool
-	writer     *writer   // nil if the store is read-only
-	owned      []*sql.DB // pools that the store opened itself, and must close
+	scans      *semaphore.Weighted // limits the long reads; nil if the pool is the user's
+	writer     *writer             // nil if the store is read-only
+	owned      []*sql.DB           // pools that the store opened itself, and must close
 	locks      workerLocks
 	sharing    sharing
 	isBackup   atomic.Bool          // the log had the mark of [Store.Backup] when it was opened
@@ -154,6 +157,17 @@ func (s *Store) read(ctx context.Context, fn func(row) error, query string, args
 		return store.ErrClosed
 	}
 	return err
+}
+
+// readLong is read for a query that may keep its connection for long.
+func (s *Store) readLong(ctx context.Context, fn func(row) error, query string, args ...any) error {
+	if s.scans != nil {
+		if err := s.scans.Acquire(ctx, 1); err != nil {
+			return err
+		}
+		defer s.scans.Release(1)
+	}
+	return s.read(ctx, fn, query, args...)
 }
 
 // write runs do in a transaction: see [writer.write].

@@ -132,7 +132,9 @@ func (t *tape) Append(_ context.Context, job string, after store.Head, events []
 	switch {
 	case t.closed:
 		return now, store.ErrClosed
-	case job == ids.Pauses: // One operator makes these appends, so they never conflict.
+	case job == ids.Pauses && int(after.Events) != len(t.pauses.records):
+		return now, store.ErrConflict
+	case job == ids.Pauses:
 		for _, e := range events {
 			t.pauses.records = append(slices.Clip(t.pauses.records), store.Record{CommitMS: now.UnixMilli(), Event: e})
 		}
@@ -389,7 +391,8 @@ func changePause(ctx context.Context, e *engine.Engine, log *tape, p pause) erro
 	switch p {
 	case noPause:
 		log.offset += briefTick.duration() // A waiting call must not depend on the age of its reading.
-		return e.Resume(ctx, "bank", "ada", "")
+		_, err := e.Resume(ctx, "bank", "ada", "")
+		return err
 	case untilTick:
 		until = log.pauses.ends
 	}

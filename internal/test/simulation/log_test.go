@@ -141,6 +141,7 @@ type handle struct {
 	mu    sync.Mutex
 	dead  bool
 	views map[string]jobView
+	slow  time.Time // when the last slow answer arrived
 }
 
 // jobView is a process's latest complete view of a job.
@@ -148,6 +149,9 @@ type jobView struct {
 	head  store.Head
 	at    time.Time
 	shown int32 // the most events that the process has seen
+
+	// When the process last stored events that may grant a request, by the log's clock and by its own.
+	wrote, wroteAt time.Time
 }
 
 func newHandle(l *log, over chan struct{}, dies bool) *handle {
@@ -166,6 +170,30 @@ func (h *handle) step() error {
 		return store.ErrClosed
 	}
 	return nil
+}
+
+// noteAnswer notes the end of a call that began at the given time.
+func (h *handle) noteAnswer(begun time.Time) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if time.Since(begun) > time.Second/2 {
+		h.slow = time.Now()
+	}
+}
+
+func (h *handle) wasSlowSince(t time.Time) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.slow.After(t)
+}
+
+func (h *handle) noteWrite(job string, committed time.Time) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	l := h.views[job]
+	l.wrote = committed
+	l.wroteAt = time.Now()
+	h.views[job] = l
 }
 
 // kill makes the process stop at its next step.
@@ -188,6 +216,7 @@ func (h *handle) saw(job string, head store.Head, complete bool) {
 }
 
 func (h *handle) Append(ctx context.Context, job string, after store.Head, events []store.Event, x store.Index) (now time.Time, err error) {
+	defer h.noteAnswer(time.Now())
 	if err := h.step(); err != nil {
 		return now, err
 	}
@@ -205,6 +234,9 @@ func (h *handle) Append(ctx context.Context, job string, after store.Head, event
 		return now, errNoResponse
 	}
 	now, err = h.log.append(job, after, events, x)
+	if err == nil && len(events) > 0 && events[0].Type != store.ActionRequested { // An Enqueue claims nothing.
+		h.noteWrite(job, now)
+	}
 	if again := h.step(); again != nil || h.log.chance(12) {
 		return time.Time{}, errors.Join(again, errNoResponse)
 	}
@@ -252,6 +284,7 @@ func (h *handle) View(ctx context.Context, job string) (store.History, error) {
 }
 
 func (h *handle) read(ctx context.Context, job string, complete bool) (got store.History, err error) {
+	defer h.noteAnswer(time.Now())
 	if err := h.step(); err != nil {
 		return got, err
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -23,31 +24,77 @@ var pausePatterns = []string{"bank", "*", "bank/other"}
 
 var badRelease = intentlog.Cancellation{By: "ada", Why: "wrong prices"}
 
-// promisedPauses is what the operator was told. It never comes from the log.
+// promisedPauses is what the operators were told. It never comes from the log.
 type promisedPauses struct {
-	mu   sync.Mutex
-	ends map[string]time.Time // by pattern, and by the log's clock
+	mu        sync.Mutex
+	byPattern map[string]promise
 }
 
-func (p *promisedPauses) set(pattern string, end time.Time) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.ends[pattern] = end
+// A promise is a pause that has returned. Its times are by the log's clock.
+type promise struct {
+	since time.Time
+	ends  map[string]time.Time // by operator
 }
 
-// shorten ends a pause at the given time, unless it ends earlier.
-func (p *promisedPauses) shorten(pattern string, end time.Time) {
+func (p promise) lasts(now time.Time) bool {
+	return slices.ContainsFunc(slices.Collect(maps.Values(p.ends)), now.Before)
+}
+
+func (p *promisedPauses) set(pattern, by string, now, end time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if end.Before(p.ends[pattern]) {
-		p.ends[pattern] = end
+	if !p.byPattern[pattern].lasts(now) {
+		p.byPattern[pattern] = promise{now, map[string]time.Time{}}
+	}
+	p.byPattern[pattern].ends[by] = end
+}
+
+// shorten ends an operator's own pause at the given time, unless it ends earlier.
+func (p *promisedPauses) shorten(pattern, by string, end time.Time) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if ends := p.byPattern[pattern].ends; end.Before(ends[by]) {
+		ends[by] = end
 	}
 }
 
-func (p *promisedPauses) coverBank(now time.Time) bool {
+func (p *promisedPauses) end(pattern string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return now.Before(p.ends["bank"]) || now.Before(p.ends["*"])
+	delete(p.byPattern, pattern)
+}
+
+// coverBank returns when each of the pauses returned that cover the bank now.
+func (p *promisedPauses) coverBank(now time.Time) (since []time.Time) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, pattern := range []string{"bank", "*"} {
+		if p.byPattern[pattern].lasts(now) {
+			since = append(since, p.byPattern[pattern].since)
+		}
+	}
+	return since
+}
+
+// checkPause checks a request that is starting. Once a pause has returned, that is allowed only if
+// the log showed the request in flight by then, and has since answered the process slowly.
+func (n network) checkPause(action string) {
+	job, _ := ids.Split(action)
+	n.log.mu.Lock()
+	view := n.log.views[job]
+	n.log.mu.Unlock()
+
+	for _, since := range n.paused.coverBank(n.clock()) {
+		at := n.clock().UTC().Format("15:04:05.000")
+		switch {
+		case view.wrote.After(since):
+			n.Errorf("%s was claimed and sent during a pause, at %s", action, at)
+		case !n.log.wasSlowSince(view.wroteAt):
+			n.Errorf("%s was sent during a pause, at %s, although the log was quick", action, at)
+		default:
+			n.count("missed a pause")
+		}
+	}
 }
 
 // operatePauses pauses and resumes through a faulty connection, until the faults end. A command that
@@ -60,6 +107,10 @@ func (w *world) operatePauses() {
 		for n := 1 + w.intN(3); n > 0 && !w.isCalm(); n-- {
 			w.tryPause(log, pattern)
 			time.Sleep(w.upTo(20 * time.Second))
+			if w.intN(2) == 0 {
+				w.tryPause(log, pattern)
+				time.Sleep(w.upTo(20 * time.Second))
+			}
 			w.tryResume(log, pattern)
 		}
 	}
@@ -73,17 +124,18 @@ func (w *world) tryPause(log store.Store, pattern string) {
 		end = until
 	}
 
-	w.paused.shorten(pattern, end)
-	if recovery.Pause(w.running, log, pattern, badRelease, until) == nil {
+	by := []string{"ada", "bob"}[w.intN(2)]
+	w.paused.shorten(pattern, by, end)
+	if recovery.Pause(w.running, log, pattern, intentlog.Cancellation{By: by}, until) == nil {
 		w.count("pauses")
-		w.paused.set(pattern, end)
+		w.paused.set(pattern, by, w.clock(), end)
 	}
 }
 
 func (w *world) tryResume(log store.Store, pattern string) {
 	ctx, leave := context.WithTimeout(w.running, w.upTo(10*time.Second))
 	defer leave()
-	w.paused.set(pattern, time.Time{})
+	w.paused.end(pattern)
 	_ = recovery.Resume(ctx, log, pattern, badRelease)
 }
 
@@ -97,7 +149,7 @@ func (w *world) endFaults() {
 
 func (w *world) resumeAll() {
 	for _, pattern := range []string{"*", "bank", "bank/other"} {
-		w.paused.set(pattern, time.Time{})
+		w.paused.end(pattern)
 		require.NoError(w, recovery.Resume(w.Context(), w.log.truth.Reopen(), pattern, badRelease))
 	}
 }

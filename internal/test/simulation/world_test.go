@@ -54,7 +54,7 @@ func newWorld(t *testing.T, p promises, seed uint64) *world {
 	w := &world{
 		T: t, seed: seed, rng: r, clock: clock, over: make(chan struct{}),
 		log:     &log{rng: r, truth: memstore.New(&memstore.Options{Now: clock}), partial: r.intN(2) == 0, allowed: map[string]int{}, stops: map[string]bool{}},
-		paused:  promisedPauses{ends: map[string]time.Time{}},
+		paused:  promisedPauses{byPattern: map[string]promise{}},
 		windows: map[string]int{}, verdicts: map[string]string{}, results: map[string]string{}, deleted: map[string]bool{}, seen: map[string]int{},
 	}
 	w.running, w.stop = context.WithCancel(context.Background())
@@ -112,14 +112,11 @@ type network struct {
 }
 
 // RoundTrip checks a request before it is sent. The process may have frozen after its last read of
-// the log, and no log can close that window. Any other stale view is an error. A pause needs no
-// such allowance, because the engine measures the age of its reading after the last freeze.
+// the log, and no log can close that window. Any other stale view is an error.
 func (n network) RoundTrip(r *http.Request) (*http.Response, error) {
 	if action := r.Header.Get("Idempotency-Key"); action != "" {
 		n.count("requests")
-		if n.paused.coverBank(n.clock()) {
-			n.Errorf("%s was sent during a pause, at %s", action, n.clock().UTC().Format("15:04:05.000"))
-		}
+		n.checkPause(action)
 
 		job, _ := ids.Split(action)
 		j := n.truth(job)
