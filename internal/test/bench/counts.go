@@ -3,15 +3,17 @@ package main
 import (
 	"context"
 	"runtime"
+	"slices"
 	"time"
 )
 
 // callCost is what one call takes when no other call is in flight.
 type callCost struct {
-	Commits     float64 // of transactions that write; the stores sync each
-	WALBytes    float64
-	Allocations float64 // in this process, which also runs the service
-	ServerCPU   float64 // in microseconds; zero without a server, or outside Linux
+	Commits      float64 // of transactions that write; the stores sync each
+	QuietCommits float64 // the same, for a call that comes after a break
+	WALBytes     float64
+	Allocations  float64 // in this process, which also runs the service
+	ServerCPU    float64 // in microseconds; zero without a server, or outside Linux
 }
 
 // count measures the cost of a call in a new log. location is a path, or the URL of a migrated
@@ -40,6 +42,9 @@ func count(ctx context.Context, location string, through api, cpuFor time.Durati
 	defer end()
 
 	got, err := m.count(call)
+	if err == nil {
+		got.QuietCommits, err = m.countQuiet(call)
+	}
 	if err != nil || m.serverCPU == nil {
 		return got, err
 	}
@@ -82,4 +87,28 @@ func (m meter) count(call func() error) (callCost, error) {
 		last = total
 	}
 	return callCost{Commits: median(commits), WALBytes: median(walBytes), Allocations: median(allocations)}, nil
+}
+
+// countQuiet returns the commits of a call that finds no fresh reading of the pauses. It takes the
+// lesser of two, because a heartbeat may fall into one.
+func (m meter) countQuiet(call func() error) (float64, error) {
+	const quiet = 1600 * time.Millisecond
+
+	var commits []float64
+	for range 2 {
+		time.Sleep(quiet)
+		before, err := m.written()
+		if err != nil {
+			return 0, err
+		}
+		if err := call(); err != nil {
+			return 0, err
+		}
+		after, err := m.written()
+		if err != nil {
+			return 0, err
+		}
+		commits = append(commits, float64(after.commits-before.commits))
+	}
+	return slices.Min(commits), nil
 }

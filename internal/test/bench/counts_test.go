@@ -37,6 +37,7 @@ func TestCostOfALoneCall(t *testing.T) {
 			assert.Greater(t, got.WALBytes, float64(len(payload)), "WAL bytes")
 
 			assert.LessOrEqual(t, got.Commits, tc.atMost.Commits, "commits")
+			assert.InDelta(t, got.Commits, got.QuietCommits, 0, "commits after a break")
 			assert.LessOrEqual(t, got.WALBytes, tc.atMost.WALBytes, "WAL bytes")
 			if !testenv.RaceDetector() { // It makes sync.Pool drop objects at random.
 				assert.LessOrEqual(t, got.Allocations, tc.atMost.Allocations, "allocations")

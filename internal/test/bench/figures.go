@@ -136,6 +136,7 @@ func (s measurements) costs() []figure {
 	cpu := s.each("µs of the server's CPU for a call", counted, 0, func(_ string, got measurement) float64 { return got.Cost.ServerCPU })
 	return slices.Concat(
 		s.each("commits (syncs) for a call", counted, 1, func(_ string, got measurement) float64 { return got.Cost.Commits }),
+		s.each("commits (syncs) for a quiet caller's call", counted, 1, func(_ string, got measurement) float64 { return got.Cost.QuietCommits }),
 		s.each("WAL bytes for a call", counted, 0, func(_ string, got measurement) float64 { return got.Cost.WALBytes }),
 		s.each("allocations for a call", counted, 0, func(_ string, got measurement) float64 { return got.Cost.Allocations }),
 		slices.DeleteFunc(cpu, func(f figure) bool { return f.High == 0 }), // not measured
