@@ -365,7 +365,7 @@ func (s *resolver) feedbackOf(a *history.Action, result *decide.Result) limit.Re
 		failure.RetryableFor = receipt.Forever
 		failure.IsRateLimit = result.Reason == receipt.ReasonThrottled && !failure.IsOutage
 		return failure
-	case result.Proof == decide.Unknown && result.Reason == receipt.ReasonUnclearRefusal:
+	case result.Proof == decide.Unknown && (result.Reason == receipt.ReasonUnclearRefusal || result.Reason == receipt.ReasonForbidden):
 		return limit.Result{Answered: true, RetryAfter: result.RetryAfter}
 	case result.Proof == decide.Unknown && isResend(a):
 		// This request has failed before, so it may be to blame, and not the service.
