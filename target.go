@@ -155,8 +155,9 @@ type Target struct {
 // InDoubt applies when the contract doesn't allow a retry, for example because the idempotency key
 // has expired, and the contract's Lookup, if there is one, hasn't found the effect. After a refusal
 // that the contract doesn't list as final, such as status 400, both values abandon the action
-// without another request. After a 403, both hold it for an operator. If a status means that your
-// account is out of credit, list it in HTTP.RetryStatuses, and the requests will wait instead.
+// without another request. After a 403 or [receipt.ReasonForbidden], both hold it for an operator.
+// If a status means that your account is out of credit, list it in HTTP.RetryStatuses, and the
+// requests will wait instead.
 //
 // If your program has no operator, set Intent.Expires too. After that time, both values abandon an
 // action that is still in doubt, even if it is held or its Lookup is failing. The worker logs a

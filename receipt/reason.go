@@ -33,7 +33,7 @@ const (
 	ReasonNoLookup       Reason = "no_lookup"       // the contract has no lookup, or its lookup can't decide
 	ReasonKeyExpired     Reason = "key_expired"     // the service may have deleted the idempotency key
 	ReasonUnclearRefusal Reason = "unclear_refusal" // an error response, or a state of the object, that the contract doesn't list as final
-	ReasonForbidden      Reason = "forbidden"       // status 403, and the contract doesn't allow a retry
+	ReasonForbidden      Reason = "forbidden"       // access to one resource was denied, or the status is 403 and the contract doesn't allow a retry
 	ReasonRetryRejected  Reason = "retry_rejected"  // one request was rejected, but another may have arrived
 	ReasonOverdue        Reason = "overdue"         // the action has been pending for longer than the contract's PendingLimit
 	ReasonRestored       Reason = "restored"        // the log was restored from a backup, and the request may have been sent since

@@ -172,6 +172,11 @@ func OfSend(c receipt.Contract, r receipt.Request, got *receipt.Receipt, err err
 	if result.Proof == Absent {
 		result.Proof = Unknown // Only a lookup can show an absence.
 	}
+
+	// This reason rules out every retry, so a lookup that lacks a permission must not give it.
+	if result.Is(Unknown) && errors.Is(result.Err, receipt.ReasonForbidden) {
+		result.Reason = receipt.ReasonForbidden
+	}
 	result.Attempt = r.Attempt
 	return result
 }

@@ -1,6 +1,7 @@
 package provider_test
 
 import (
+	"errors"
 	"fmt"
 	"net/http"
 	"strings"
@@ -11,49 +12,72 @@ import (
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/internal/test/bothapis"
+	"github.com/intentlog/intentlog/recovery"
 	"github.com/intentlog/intentlog/store/memstore"
 )
 
-// Errors about one resource don't open the circuit breaker for the others.
+// A permission lapses for ten minutes. Its requests wait for an operator, whatever InDoubt says, and
+// don't open the circuit breaker for the others.
 func TestErrorAboutOneResource(t *testing.T) {
+	settings := map[string]intentlog.InDoubt{"default": 0, "AtLeastOnce": intentlog.AtLeastOnce, "AtMostOnce": intentlog.AtMostOnce}
 	for contract, phrases := range map[string][]string{
 		"slack":  {"no_permission", "ekm_access_denied"},
 		"openai": {"does not have access", "must be verified"},
-		"sqs":    {"you do not have access", "on resource", "KmsDisabled"},
+		"sqs":    {"you do not have access", "on resource", "KmsDisabled", "KMS.AccessDenied"},
+		"s3":     {"KMS.Disabled"},
 		"stripe": {"test mode key"},
 		"resend": {"domain is not verified", "not authorized to send"},
-		"ses":    {"MailFromDomainNotVerified", "on resource"},
+		"ses":    {"address is not verified", "MailFromDomainNotVerified", "on resource", "MAIL_FROM"},
 	} {
 		for _, phrase := range phrases {
-			bothapis.Run(t, contract+"/"+phrase, func(t *testing.T, api bothapis.API) {
-				refusal := firstRow(t, contract, func(r row) bool { return strings.Contains(r.steps[0], phrase) })
-				success := firstRow(t, contract, func(r row) bool { return strings.HasPrefix(r.verdict, "confirmed") })
-
-				current := refusal
-				sent := 0
-				service := transport(func(req *http.Request) (*http.Response, error) {
-					if req.Method != http.MethodGet {
-						sent++
-					}
-					return current.response(current.steps[0])
+			for setting, inDoubt := range settings {
+				bothapis.Run(t, contract+"/"+phrase+"/"+setting, func(t *testing.T, api bothapis.API) {
+					refusal := firstRow(t, contract, func(r row) bool { return strings.Contains(r.steps[0], phrase) })
+					success := firstRow(t, contract, func(r row) bool { return strings.HasPrefix(r.verdict, "confirmed") })
+					lapse(t, api, intentlog.Target{Contract: contracts[contract](), InDoubt: inDoubt}, refusal, success)
 				})
-				p := api.Open(t, memstore.New(nil), intentlog.Target{Contract: contracts[contract](), Base: "https://service.test", Transport: service})
-
-				for i := range 20 {
-					require.Equal(t, "held unclear_refusal", verdictOf(p.Do(fmt.Sprint("refused-", i), name, refusal.intent())))
-				}
-				current = success
-				for i := range 39 {
-					_, err := p.Do(fmt.Sprint("healthy-", i), name, success.intent())
-					require.NoError(t, err)
-				}
-
-				time.Sleep(time.Hour)
-				p.Recover("refused-0")
-				require.Equal(t, 20+39, sent)
-			})
+			}
 		}
 	}
+}
+
+func lapse(t *testing.T, api bothapis.API, target intentlog.Target, refusal, success row) {
+	const refused, healthy = 20, 39
+	current := refusal
+	sent := 0
+	target.Base = "https://service.test"
+	target.Transport = transport(func(req *http.Request) (*http.Response, error) {
+		if req.Method != http.MethodGet {
+			sent++
+		}
+		return current.response(current.steps[0])
+	})
+	log := memstore.New(nil)
+	p := api.Open(t, log, target)
+
+	for i := range refused {
+		require.Equal(t, "held forbidden", verdictOf(p.Do(fmt.Sprint("refused-", i), name, refusal.intent())))
+	}
+	current = success
+	for i := range healthy {
+		_, err := p.Do(fmt.Sprint("healthy-", i), name, success.intent())
+		require.NoError(t, err)
+	}
+
+	for _, wait := range []time.Duration{10 * time.Minute, 31 * 24 * time.Hour} {
+		time.Sleep(wait)
+		p.Recover("refused-0")
+		require.Equal(t, "held forbidden", verdictOf(p.Receipt("refused-0", name)))
+		require.Equal(t, refused+healthy, sent)
+	}
+
+	_, err := p.Receipt("refused-0", name)
+	held, _ := errors.AsType[*intentlog.HeldError](err)
+	require.NoError(t, recovery.Resolve(t.Context(), log, held.ID, intentlog.Resolution{Verdict: intentlog.Resend, By: "ada", Why: "permitted again"}))
+	p.Recover("refused-0")
+	_, err = p.Receipt("refused-0", name)
+	require.NoError(t, err)
+	require.Equal(t, refused+healthy+1, sent)
 }
 
 func firstRow(t *testing.T, contract string, match func(row) bool) row {

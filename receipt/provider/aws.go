@@ -26,8 +26,8 @@ import (
 //
 // An SDK's requests that get or list queues and their attributes have no effect and are not
 // recorded. ReceiveMessage and DeleteMessage do have an effect, so consume messages with a separate
-// client. A batch that partly fails is held for manual review, and so is a request to a queue that
-// you may not use, or whose encryption key is unavailable.
+// client. A batch that partly fails is held for manual review. A request to a queue that you may
+// not use, or whose encryption key is unavailable, is held with [receipt.ReasonForbidden].
 //
 // Source: https://docs.aws.amazon.com/AWSSimpleQueueService/latest/APIReference/.
 //
@@ -53,6 +53,12 @@ func SQS() receipt.Contract {
 // sqsRequest is the pattern for a request to SQS, up to the name of the operation.
 const sqsRequest = "POST /{path...} X-Amz-Target:AmazonSQS."
 
+// kmsKeyErrors are about the encryption key of one queue or bucket. AWS spells each in two ways.
+var kmsKeyErrors = []string{
+	"KmsAccessDenied", "KmsDisabled", "KmsInvalidKeyUsage", "KmsInvalidState", "KmsNotFound",
+	"KMS.AccessDenied", "KMS.Disabled", "KMS.InvalidKeyUsage", "KMS.InvalidState", "KMS.KMSInvalidState", "KMS.NotFound",
+}
+
 var sqsErrors = errorCodes{
 	final: []string{
 		"BatchEntryIdsNotDistinct", "BatchRequestTooLong", "EmptyBatchRequest", "InvalidAddress", "InvalidAttributeName",
@@ -61,7 +67,8 @@ var sqsErrors = errorCodes{
 		"QueueNameExists", "ReceiptHandleIsInvalid", "ResourceNotFound", "TooManyEntriesInBatchRequest", "UnsupportedOperation",
 	},
 	throttled: []string{"KmsThrottled", "KMS.Throttling", "OverLimit", "QueueDeletedRecently"},
-	auth:      []string{"KmsOptInRequired"}, // The other errors of KMS are about one queue's key.
+	auth:      []string{"KmsOptInRequired"},
+	access:    kmsKeyErrors,
 
 	accessMessages: []string{"you do not have access", "Access to the resource", " on resource: "},
 }
@@ -82,12 +89,15 @@ func parseSQSResponse(_ receipt.Request, resp receipt.Response) (*receipt.Receip
 		return nil, judgeAWSError(resp, sqsErrors)
 	}
 
-	allFinal := len(batch.Successful) == 0
-	for _, entry := range batch.Failed {
-		allFinal = allFinal && slices.Contains(sqsErrors.final, shortAWSCode(entry.Code))
+	allFailedWith := func(codes []string) bool {
+		isOther := func(entry struct{ Code string }) bool { return !slices.Contains(codes, shortAWSCode(entry.Code)) }
+		return len(batch.Successful) == 0 && !slices.ContainsFunc(batch.Failed, isOther)
 	}
-	if allFinal {
-		return nil, outcomef(receipt.ErrRejected, "every entry in the batch failed: %s", batch.Failed[0].Code)
+	switch text := "every entry in the batch failed: " + batch.Failed[0].Code; {
+	case allFailedWith(sqsErrors.final):
+		return nil, outcomef(receipt.ErrRejected, "%s", text)
+	case allFailedWith(sqsErrors.access):
+		return nil, forbidden(text)
 	}
 
 	total := len(batch.Failed) + len(batch.Successful)
@@ -128,7 +138,8 @@ func SQSFIFO() receipt.Contract {
 // A receipt means that SES has accepted the email, not that it was delivered. While sending is
 // paused or the account is suspended, emails stay unsent and recovery keeps retrying them; set
 // Intent.Expires on those that must not be sent late. An email with an unverified address or MAIL
-// FROM domain is held for manual review, and so is a SendBulkEmail request with a failed entry.
+// FROM domain is held with [receipt.ReasonForbidden]. A SendBulkEmail request with a failed entry
+// needs manual review too.
 //
 // Source: https://docs.aws.amazon.com/ses/latest/APIReference-V2/API_SendEmail.html.
 //
@@ -153,8 +164,20 @@ var sesErrors = errorCodes{
 	final:     []string{"AlreadyExists", "BadRequest", "MessageRejected", "NotFound", "Validation"},
 	throttled: []string{"LimitExceeded", "SendingPaused"},
 	auth:      []string{"AccountSuspended"},
+	access:    []string{"MailFromDomainNotVerified"},
 
-	accessMessages: []string{" on resource"},
+	accessMessages: []string{" on resource", sesUnverified},
+}
+
+// sesUnverified is in the message about an address. That may be the sender, whose emails would all
+// be lost by a rejection, or one recipient in the sandbox.
+const sesUnverified = "is not verified"
+
+// sesBulkEntry is the result for one recipient of SendBulkEmail.
+type sesBulkEntry struct{ Status, Error string }
+
+func (e sesBulkEntry) isPermitted() bool {
+	return e.Status != "MAIL_FROM_DOMAIN_NOT_VERIFIED" && (e.Status != "MESSAGE_REJECTED" || !strings.Contains(e.Error, sesUnverified))
 }
 
 var sesPausedMessages = []string{"Sending paused", "Sending suspended", "sending is disabled"}
@@ -167,7 +190,10 @@ func checkSES(r receipt.Request) error {
 }
 
 func parseSESResponse(_ receipt.Request, resp receipt.Response) (*receipt.Receipt, error) {
-	results := decode[struct{ BulkEmailEntryResults []struct{ Status string } }](resp.Body).BulkEmailEntryResults
+	results := decode[struct{ BulkEmailEntryResults []sesBulkEntry }](resp.Body).BulkEmailEntryResults
+	if len(results) > 0 && !slices.ContainsFunc(results, sesBulkEntry.isPermitted) {
+		return nil, forbidden("every entry has an address that is not verified")
+	}
 	for i, entry := range results {
 		if entry.Status != "SUCCESS" {
 			return nil, unclear("entry %d of %d has the status %s", i+1, len(results), entry.Status)
@@ -176,14 +202,8 @@ func parseSESResponse(_ receipt.Request, resp receipt.Response) (*receipt.Receip
 
 	// SES uses MessageRejected for problems with the account too, and only its message shows which.
 	err := judgeAWSError(resp, sesErrors)
-	switch message := httpbody.Message(resp.Body); {
-	case !errors.Is(err, receipt.ErrRejected):
-		return nil, err
-	case containsAny(message, sesPausedMessages):
+	if message := httpbody.Message(resp.Body); errors.Is(err, receipt.ErrRejected) && containsAny(message, sesPausedMessages) {
 		return nil, unprocessed(receipt.ReasonThrottled, message)
-	case strings.Contains(message, "is not verified"):
-		// This may be the sender, whose emails would all be lost, or one recipient in the sandbox.
-		return nil, unclear("%s", message)
 	}
 	return nil, err
 }
@@ -232,6 +252,7 @@ var s3Errors = errorCodes{
 		"NoSuchKey", "NoSuchVersion", "PreconditionFailed", "TooManyParts",
 	},
 	throttled: []string{"ConditionalRequestConflict", "KMS.Throttling", "OperationAborted", "SlowDown"},
+	access:    kmsKeyErrors,
 
 	authMessages: []string{"authorization mechanism", "Authorization header", "Authorization Type", "Signature Version"},
 }

@@ -17,7 +17,8 @@ import (
 //
 // A receipt means that Resend has accepted the email, not that it was delivered. While the API key
 // is invalid, emails stay unsent and recovery keeps retrying them. An email from a domain that is
-// not verified is held for manual review, and so is a batch that partly fails.
+// not verified is held with [receipt.ReasonForbidden]. A batch that partly fails needs manual
+// review too.
 //
 // Sources: https://resend.com/docs/dashboard/emails/idempotency-keys,
 // https://resend.com/docs/api-reference/errors and https://github.com/resend/resend-openapi.
@@ -78,7 +79,7 @@ func parseResendResponse(_ receipt.Request, resp receipt.Response) (*receipt.Rec
 		return nil, outcomef(receipt.ErrInFlight, "%s", body.Name)
 	case body.Name == "validation_error" && resp.StatusCode == http.StatusForbidden && !containsAny(body.Message, resendErrors.authMessages):
 		// With this status, the error is about what the account may do with one sender or recipient.
-		return nil, unclear("%s", body.Message)
+		return nil, forbidden(body.Message)
 	}
 	return nil, resendErrors.judge(resp, body.Name)
 }

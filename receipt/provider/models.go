@@ -15,7 +15,7 @@ import (
 // batch or a background response, the effect is that the work has started. Common validation errors
 // reject the action. While the account is over its quota or billing limit, or the key lacks a
 // permission, recovery keeps retrying. A request for a model to which the project has no access, or
-// that needs a verified organization, is held for manual review.
+// that needs a verified organization, is held with [receipt.ReasonForbidden].
 //
 // A stream has taken effect only if it includes its final event, such as [DONE] or
 // response.completed, and no error. If a response has failed, the outcome is unknown.

@@ -108,14 +108,14 @@ func checkKeyLength(r receipt.Request, limit int) error {
 // request and for a paused account. Rejecting on the status would discard the entire backlog while
 // the account is paused, and the same goes for any code that the service adds later.
 //
-// An error about the access to one resource, such as a channel, a queue or a sender's domain, needs
-// a review. The request may still be wanted, so it isn't rejected. But it must not wait for
-// credentials either, which would open the circuit breaker for the requests that are healthy.
+// An error about the access to one resource, such as a channel, a queue or a sender's domain, is
+// [forbidden].
 type errorCodes struct {
 	final       []string // the request itself is at fault
 	alreadyDone []string // another request has already had the effect
 	throttled   []string // the service may accept the same request later
 	auth        []string // the key itself or the whole account needs attention
+	access      []string // one resource can't be used for now
 
 	authMessages   []string // identify the errors that have a final code, but are about the key
 	accessMessages []string // identify the errors about the access to one resource
@@ -143,8 +143,8 @@ func (c errorCodes) judge(resp receipt.Response, code string) error {
 		return nil
 	case isFinal && containsAny(message, c.authMessages):
 		return unprocessed(receipt.ReasonAuth, text)
-	case containsAny(message, c.accessMessages):
-		return unclear("%s", text)
+	case slices.Contains(c.access, code), containsAny(message, c.accessMessages):
+		return forbidden(text)
 	case isFinal:
 		return outcomef(receipt.ErrRejected, "%s", text)
 	}
@@ -182,6 +182,12 @@ func unprocessed(reason receipt.Reason, text string) error {
 func unclear(format string, args ...any) error {
 	return outcomef(receipt.ReasonUnclearRefusal, format, args...)
 }
+
+// forbidden returns the error for a request that may not use one resource. It needs a review. The
+// request may still be wanted once the permission is back, so it is neither rejected nor abandoned.
+// Nor does it wait for credentials, which would open the circuit breaker for the healthy requests,
+// and could send it weeks later.
+func forbidden(text string) error { return outcomef(receipt.ReasonForbidden, "%s", text) }
 
 // getJSON sends a GET request and decodes the response into v.
 func getJSON(ctx context.Context, r receipt.Request, path string, v any) error {

@@ -18,8 +18,9 @@ import (
 // it is not recorded.
 //
 // Slack reports errors in the body, with the status 200. The common errors of the messaging methods
-// reject the action, and recovery keeps retrying after an error about the token. Other errors, such
-// as no_permission, need manual review. The receipt's Reference is the message's ts.
+// reject the action, and recovery keeps retrying after an error about the token. Other errors need
+// manual review, and one such as no_permission is held with [receipt.ReasonForbidden]. The
+// receipt's Reference is the message's ts.
 //
 // The lookup finds a message from chat.postMessage among the latest 1,000 in its channel, or the
 // first 1,000 in its thread. The request must name the channel by its ID, and one of the values in
@@ -80,6 +81,7 @@ var slackErrors = errorCodes{
 	auth: []string{
 		"invalid_auth", "not_authed", "account_inactive", "token_expired", "token_revoked", "missing_scope", "not_allowed_token_type",
 	},
+	access: []string{"no_permission", "ekm_access_denied", "team_access_not_granted"},
 }
 
 // slackServerErrors may be returned after some or all of the work was done.
@@ -100,9 +102,10 @@ func slackError(body []byte) error {
 		return unprocessed(receipt.ReasonThrottled, code)
 	case slices.Contains(slackErrors.final, code):
 		return outcomef(receipt.ErrRejected, "%s", code)
+	case slices.Contains(slackErrors.access, code):
+		return forbidden(code)
 	default:
-		// Some codes, such as failed_for_some_users, are returned after a partial effect. Others,
-		// such as no_permission, are about the access to one channel or workspace.
+		// Some codes, such as failed_for_some_users, are returned after a partial effect.
 		return unclear("%s", code)
 	}
 }
@@ -199,7 +202,8 @@ func getSlack(ctx context.Context, r receipt.Request, path string, v any) error 
 	}
 
 	switch err := slackError(body); {
-	case errors.Is(err, receipt.ErrRejected), errors.Is(err, receipt.ReasonUnclearRefusal), field(body, "error") == "missing_scope":
+	case errors.Is(err, receipt.ErrRejected), errors.Is(err, receipt.ReasonUnclearRefusal),
+		errors.Is(err, receipt.ReasonForbidden), field(body, "error") == "missing_scope":
 		// Slack has refused the lookup, which says nothing about the action.
 		return outcomef(receipt.ReasonNoLookup, "%s", field(body, "error"))
 	case err != nil:

@@ -32,7 +32,7 @@ import (
 //
 // A 402 rejects the action, as do common validation errors. Trying to capture or confirm a payment
 // that has already succeeded, or to refund one that is already refunded, is a conflict. A request
-// that names a live object with a test key is held for manual review.
+// that names a live object with a test key is held with [receipt.ReasonForbidden].
 //
 // # Pending payments
 //
