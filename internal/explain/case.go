@@ -96,7 +96,7 @@ func (c *Case) describeContradiction(t *Timeline, a *history.Action) {
 	c.Title, c.Next = describeHold(c.Reason, a.Target(), false)
 	c.Known = []string{Clock(c.Since, t.Now) + ": It was put on hold." + detail(a.Contradiction.Message)}
 	if a.Contradiction.Unjudged != "" {
-		c.Known = append(c.Known, c.Service+" has reported an object that the log doesn't know. The request is erased, so the program couldn't tell whether that object has succeeded.")
+		c.Known = append(c.Known, c.Service+" has reported an object. The request is erased, so the program couldn't tell whether that object has succeeded.")
 	}
 	if reference := a.Contradiction.Reference; reference != "" {
 		c.Clues.Fields = slices.Insert(c.Clues.Fields, 0, Field{"ID at " + c.Service, Line(reference, 100)})
