@@ -24,7 +24,7 @@ import (
 // of a confirmed action. Your program must handle that last case, such as a returned payout. If the
 // action isn't recorded, the error matches [intentlog.ErrNotRecorded]. If ParseObject can't judge
 // the object, Report returns its error. For an erased action, the error is permanent instead if the
-// object names one of the action's references, and any other object opens a hold.
+// action is confirmed and the object names its reference. Any other object opens a hold.
 //
 // Report never calls the service, but it may block while another action of the same job is being
 // sent.

@@ -1,6 +1,7 @@
 package decide
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 
@@ -50,13 +51,14 @@ func Report(f Facts, report *Result) (Step, error) {
 // UnjudgedReport returns the step for a report about an erased action, if the contract can't judge
 // it without the request.
 //
-// A report that names one of the action's objects is usually a repeat. But it may also say that a
-// refund has failed, so it isn't ignored. Any other may be a second charge or a late success.
+// A report that names the object of a confirmed action is usually a repeat. But it may also say
+// that a refund has failed, so it isn't ignored. Any other may be a second charge or a late
+// success, even if it names an object that the log knows to have failed.
 func UnjudgedReport(f Facts, c receipt.Contract, object []byte) (Step, error) {
 	a := f.Action
 	digest := intent.Digest(object)
-	isKnown := func(value string) bool {
-		return value != "" && (a.Knows(value) || value == a.Hold.Reference || value == a.OperatorReference)
+	hasSucceeded := func(value string) bool {
+		return value != "" && (value == a.Reference || value == a.OperatorReference || slices.Contains(a.ExtraSuccesses, value))
 	}
 
 	switch {
@@ -64,9 +66,9 @@ func UnjudgedReport(f Facts, c receipt.Contract, object []byte) (Step, error) {
 		return Step{}, errReportOfUnsent
 	case slices.Contains(a.UnjudgedReports, digest):
 		return Step{Verb: Done}, nil
-	case httpbody.AnyValue(object, isKnown):
-		err := fmt.Errorf("the report names an object of the action, which is %s, but can't be judged because the request is erased; "+
-			"acknowledge it, and handle a return or any other change in your own code", a.Status)
+	case a.Status == history.Confirmed && httpbody.AnyValue(object, hasSucceeded):
+		err := errors.New("the report names an object of the action, which is confirmed, but can't be judged because the request is erased; " +
+			"acknowledge it, and handle a return or any other change in your own code")
 		return Step{}, Mark(err, intent.ErrInvalid)
 	}
 

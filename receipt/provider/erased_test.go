@@ -1,6 +1,7 @@
 package provider_test
 
 import (
+	"errors"
 	"net/http"
 	"testing"
 	"time"
@@ -10,6 +11,7 @@ import (
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/test/bothapis"
+	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/recovery"
 	"github.com/intentlog/intentlog/store/memstore"
 )
@@ -24,7 +26,7 @@ func TestReportAfterErase(t *testing.T) {
 	}{
 		"stripe": {
 			row{header: "Request-Id:req_1", request: "POST /v1/charges amount=5"},
-			`200 {"object":"charge","id":"ch_1","status":"succeeded"}`, `402 {"error":{"code":"card_declined"}}`,
+			`200 {"object":"charge","id":"ch_1","status":"succeeded"}`, `200 {"object":"charge","id":"ch_1","status":"failed"}`,
 			`{"object":"charge","id":"ch_1","status":"succeeded"}`, `{"object":"charge","id":"ch_2","status":"succeeded",` + personal + `}`,
 		},
 		"adyen": {
@@ -66,17 +68,23 @@ func TestReportAfterErase(t *testing.T) {
 			require.Zero(t, stateOf(t, log).Holds)
 		})
 
-		for reason, response := range map[string]string{"duplicate_effect": c.paid, "contradicted": c.declined} {
-			bothapis.Run(t, contract+"/"+reason, func(t *testing.T, api bothapis.API) {
-				p, log := start(t, api, response)
+		for title, review := range map[string]struct{ response, report, reason string }{
+			"second object":  {c.paid, c.another, "duplicate_effect"},
+			"unknown object": {c.declined, c.another, "contradicted"},
+			"failed object":  {c.declined, c.repeat, "contradicted"},
+		} {
+			bothapis.Run(t, contract+"/"+title, func(t *testing.T, api bothapis.API) {
+				p, log := start(t, api, review.response)
 				for range 2 {
-					require.NoError(t, p.Report(job, name, []byte(c.another)))
+					require.NoError(t, p.Report(job, name, []byte(review.report)))
 				}
 				a := stateOf(t, log)
-				require.EqualValues(t, reason, a.Contradiction.Reason)
+				require.EqualValues(t, review.reason, a.Contradiction.Reason)
+				_, err := p.Receipt(job, name)
+				require.NotErrorIs(t, err, intentlog.ErrNoEffect)
 
 				require.NoError(t, recovery.Resolve(t.Context(), log, a.HoldID, intentlog.Resolution{Verdict: intentlog.Confirm, By: "ada", Why: "checked"}))
-				require.NoError(t, p.Report(job, name, []byte(c.another)))
+				require.NoError(t, p.Report(job, name, []byte(review.report)))
 				require.Equal(t, 1, stateOf(t, log).Holds)
 
 				h, err := log.Load(t.Context(), job)
@@ -87,6 +95,40 @@ func TestReportAfterErase(t *testing.T) {
 			})
 		}
 	}
+}
+
+// A refund has failed, and an operator's retry has made another. The first may succeed after all.
+func TestReportOfEarlierObjectAfterErase(t *testing.T) {
+	bothapis.Run(t, "refund", func(t *testing.T, api bothapis.API) {
+		byStatus := receipt.ByField("status", map[string]error{"paid": nil, "failed": receipt.ErrRejected})
+		contract := receipt.Contract{Repeatable: true, Reference: "id", ParseObject: func(r receipt.Request, object []byte) (string, error) {
+			if r.Intent.Path != "/refunds" {
+				return "", errors.New("unknown request")
+			}
+			return byStatus(r, object)
+		}}
+		refund := row{request: "POST /refunds {}", steps: []string{"lost", `200 {"id":"R1","status":"failed"}`, `200 {"id":"R2","status":"paid"}`}}
+		sent := 0
+		target := intentlog.Target{Contract: contract, Base: "https://service.test", Transport: transport(func(*http.Request) (*http.Response, error) {
+			sent++
+			return refund.response(refund.steps[sent-1])
+		})}
+		log := memstore.New(nil)
+		p := api.Open(t, log, target)
+
+		require.Equal(t, "held retry_rejected", verdictOf(p.Do(job, name, refund.intent())))
+		require.NoError(t, recovery.Resolve(t.Context(), log, stateOf(t, log).HoldID, intentlog.Resolution{Verdict: intentlog.Resend, By: "ada", Why: "checked"}))
+		p.Recover(job)
+		time.Sleep(history.MinRetention)
+		_, err := recovery.Erase(t.Context(), log, job)
+		require.NoError(t, err)
+
+		p = api.Open(t, log, target)
+		require.ErrorContains(t, p.Report(job, name, []byte(`{"id":"R2","status":"paid"}`)), "handle a return")
+		require.NoError(t, p.Report(job, name, []byte(`{"id":"R1","status":"paid"}`)))
+		require.Equal(t, receipt.ReasonDuplicateEffect, stateOf(t, log).Contradiction.Reason)
+		require.Equal(t, 3, sent)
+	})
 }
 
 func stateOf(t *testing.T, log *memstore.Store) *history.Action {
