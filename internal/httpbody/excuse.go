@@ -29,7 +29,13 @@ func sentFor(req Request, body []byte) *sent {
 	s.asked = sync.OnceValue(s.askedInFields)
 	s.fields = sync.OnceValue(s.plainFields)
 	s.hasUnsentMessage = sync.OnceValue(s.findUnsentMessage)
-	s.isRPC = sync.OnceValue(func() bool { return Value(req.Body, "method") != nil && Value(req.Body, "params") != nil })
+	s.isRPC = sync.OnceValue(func() bool {
+		call := req.Body
+		if element := onlyElement(call); element != nil {
+			call = element
+		}
+		return Value(call, "method") != nil && Value(call, "params") != nil
+	})
 	return s
 }
 

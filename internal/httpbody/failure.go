@@ -1,6 +1,7 @@
 package httpbody
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/json"
 	"fmt"
@@ -33,8 +34,8 @@ type Sign struct {
 
 // Failure looks for a sign of failure in a JSON or XML body. In JSON it reads the top level, and
 // each object on the way to the ID. reference is the ID's path, as for [Field], or "" if it is
-// unknown. Without an ID, it also looks into an envelope or a GraphQL result. What the request has
-// asked for, or has sent itself, is no sign.
+// unknown. Without an ID, it also looks into an envelope or a GraphQL result. A list with one
+// element stands for that element. What the request has asked for, or has sent itself, is no sign.
 func Failure(body []byte, reference string, req Request) (_ Sign, found bool) {
 	if root, isXML := parseXML(body); isXML {
 		return xmlFailure(root, body, req)
@@ -86,6 +87,14 @@ type level struct {
 // "id" of JSON-RPC only repeats that of the request. path is where doc is in the body.
 func answerIn(doc []byte, path, reference string, req *sent) answer {
 	a := answer{req: req, isIDNeeded: reference != "", hasStates: true}
+
+	// Services for email and push messages answer with a result for each recipient.
+	first, _, _ := strings.Cut(reference, ".")
+	if element := onlyElement(doc); element != nil && first != "0" {
+		doc = element
+		path += "0."
+	}
+
 	for next := range strings.SplitSeq(reference, ".") {
 		l := level{text: doc, path: path, next: next}
 		if json.Unmarshal(doc, &l.fields) != nil && next != "" {
@@ -116,6 +125,15 @@ func answerIn(doc []byte, path, reference string, req *sent) answer {
 	a.hasID = !ids.IsZeroReference(a.id) && a.id != "true" && a.id != "false"
 	a.hasData = reference == "" && hasMember(last.fields["data"])
 	return a
+}
+
+// onlyElement returns the element of a JSON array that has exactly one, and otherwise nil.
+func onlyElement(doc []byte) []byte {
+	var list [2]json.RawMessage // Unmarshal discards any further elements.
+	if !bytes.HasPrefix(bytes.TrimSpace(doc), []byte("[")) || json.Unmarshal(doc, &list) != nil || list[1] != nil {
+		return nil
+	}
+	return list[0]
 }
 
 // within returns the answer that is the value of one of a's fields.

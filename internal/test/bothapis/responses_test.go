@@ -115,6 +115,24 @@ func TestResponseWithStatus200(t *testing.T) {
 		{want: confirmed, body: `{"data":{"build":{"status":"FAILED"}}}`},
 		{want: confirmed, body: `{"data":{"id":"1","attributes":{"code":404}}}`},
 
+		// A list with one element.
+		{want: refused, body: `[{"status":"rejected","_id":"a1"}]`},
+		{want: refused, body: ` [{"id":"a1","status":"rejected"}]`},
+		{want: refused, body: `[{"id":"a1","status":"rejected"}]`, only: "index"},
+		{want: refused, body: `{"data":[{"status":"error"}]}`},
+		{want: refused, body: `[{"data":{"create":null},"errors":[{"message":"no such board"}]}]`},
+		{want: refused, body: `[{"jsonrpc":"2.0","id":1,"error":{"code":-32602}}]`},
+		{want: refused, body: `[{"result":null,"id":1,"error":{"code":-6}}]`, in: post("/", `[{"method":"pay","params":[],"id":1}]`)},
+		{want: refused, body: `{"code":422,"data":[{"id":"email"}]}`},
+		{want: confirmed, body: `[{"status":"sent","_id":"a1","reject_reason":null}]`},
+		{want: confirmed, body: `{"data":[{"status":"ok","id":"a1"}]}`},
+		{want: confirmed, body: `[{"id":7,"errors":["a label was ignored"]}]`},
+		{want: confirmed, body: `[{"id":7,"status":"rejected"}]`, in: post("/claims/7/reject", `{}`)},
+		{want: confirmed, body: `{"data":[{"status":"error"}]}`, in: post("/alerts", `[{"status":"error"}]`)},
+		{want: confirmed, body: `[{"status":"rejected"},{"status":"rejected"}]`},
+		{want: confirmed, body: `[{"status":"rejected"},null]`},
+		{want: confirmed, body: `[]`},
+
 		// What the request only mentions is no excuse.
 		{want: refused, body: failedPayout, in: post("/payouts", `{"currency":"NOK"}`)},
 		{want: refused, body: failedPayout, in: post("/payouts", `{"surname":"Ko","address":{"state":"KO"}}`)},
