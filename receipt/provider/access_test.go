@@ -1,6 +1,7 @@
 package provider_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net/http"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/internal/test/bothapis"
+	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/recovery"
 	"github.com/intentlog/intentlog/store/memstore"
 )
@@ -78,6 +80,29 @@ func lapse(t *testing.T, api bothapis.API, target intentlog.Target, refusal, suc
 	_, err = p.Receipt("refused-0", name)
 	require.NoError(t, err)
 	require.Equal(t, refused+healthy+1, sent)
+}
+
+// A lookup that lacks a permission only delays a retry that the key makes safe.
+func TestForbiddenLookup(t *testing.T) {
+	bothapis.Run(t, "resend", func(t *testing.T, api bothapis.API) {
+		var lookupErr error = receipt.ReasonForbidden
+		contract := contracts["resend"]()
+		contract.Lookup = func(context.Context, receipt.Request) (*receipt.Receipt, error) { return nil, lookupErr }
+
+		email := row{request: "POST /emails {}", steps: []string{"lost", `200 {"id":"e1"}`}}
+		sent := 0
+		p := api.Open(t, memstore.New(nil), intentlog.Target{Contract: contract, Transport: transport(func(*http.Request) (*http.Response, error) {
+			sent++
+			return email.response(email.steps[sent-1])
+		})})
+		require.Equal(t, "held unexpected_response", verdictOf(p.Do(job, name, email.intent())))
+
+		lookupErr = receipt.ErrAbsent
+		time.Sleep(time.Hour)
+		p.Recover(job)
+		require.Equal(t, "confirmed e1", verdictOf(p.Receipt(job, name)))
+		require.Equal(t, 2, sent)
+	})
 }
 
 func firstRow(t *testing.T, contract string, match func(row) bool) row {
