@@ -74,7 +74,7 @@ func spell(value any) string {
 		return spellList(v)
 	case []formPart:
 		return spellList(v)
-	case map[any]any:
+	case map[string]any:
 		return spellMap(v)
 	case map[string]string:
 		return spellMap(v)
@@ -94,7 +94,7 @@ func spellList[T any](list []T) string {
 	return "[" + strings.Join(texts, ",") + "]"
 }
 
-func spellMap[K comparable, V any](fields map[K]V) string {
+func spellMap[V any](fields map[string]V) string {
 	var texts []string
 	for name, value := range fields {
 		texts = append(texts, spell(name)+"="+spell(value))

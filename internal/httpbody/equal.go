@@ -3,15 +3,14 @@ package httpbody
 import (
 	"bytes"
 	"encoding/json"
+	"encoding/json/jsontext"
 	"io"
 	"maps"
 	"mime/multipart"
 	"net/textproto"
 	"net/url"
 	"reflect"
-	"regexp"
 	"slices"
-	"unicode/utf8"
 )
 
 // Equal reports whether two bodies mean the same, given their Content-Types. Comparing bytes isn't
@@ -93,58 +92,28 @@ func topFields(contentType string, body []byte) map[string]any {
 	return fields
 }
 
-// jsonEscape matches an escape in a JSON string. Its group is set for half of a surrogate pair.
-var jsonEscape = regexp.MustCompile(`(?i)\\ud[89ab]..\\ud[c-f]..|(\\ud[89a-f])|\\.`)
-
 // parseJSON decodes JSON without losing any difference that a service could notice. Numbers keep
 // their exact digits. It fails on duplicate keys and invalid Unicode, both of which json.Unmarshal
-// would hide. U+FFFD itself is valid, and encoding/json escapes it or not depending on its version.
+// would hide.
 func parseJSON(text []byte) (value any, ok bool) {
-	isHalfPair := func(match [][]byte) bool { return match[1] != nil }
-	if !utf8.Valid(text) || slices.ContainsFunc(jsonEscape.FindAllSubmatch(text, -1), isHalfPair) {
+	if !jsontext.Value(text).IsValid() || isTooDeep(text) {
 		return nil, false
 	}
-
-	dec := json.NewDecoder(bytes.NewReader(text))
-	dec.UseNumber()
-	value, ok = parseValue(dec, 0)
-	_, err := dec.Token()
-	return value, ok && err == io.EOF
+	return decodeJSON(text), true
 }
 
-func parseValue(dec *json.Decoder, depth int) (value any, ok bool) {
+// isTooDeep reports whether JSON has a value inside more than 100 arrays and objects. Stored hashes
+// depend on that exact limit, because a body beyond it has no [Canonical] text.
+func isTooDeep(text []byte) bool {
 	const maxDepth = 100
-	token, err := dec.Token()
-	if err != nil || depth > maxDepth {
-		return nil, false
-	}
-
-	switch token {
-	case json.Delim('['):
-		list := []any{}
-		for dec.More() {
-			element, ok := parseValue(dec, depth+1)
-			if !ok {
-				return nil, false
-			}
-			list = append(list, element)
+	dec := jsontext.NewDecoder(bytes.NewBuffer(text))
+	for {
+		depth := dec.StackDepth()
+		if _, err := dec.ReadToken(); err != nil {
+			return false
 		}
-		_, err = dec.Token()
-		return list, err == nil
-	case json.Delim('{'):
-		object := map[any]any{}
-		for dec.More() {
-			name, ok := parseValue(dec, depth+1) // the decoder accepts only a string here
-			if _, duplicate := object[name]; !ok || duplicate {
-				return nil, false
-			}
-			object[name], ok = parseValue(dec, depth+1)
-			if !ok {
-				return nil, false
-			}
+		if min(depth, dec.StackDepth()) > maxDepth {
+			return true
 		}
-		_, err = dec.Token()
-		return object, err == nil
 	}
-	return token, true
 }

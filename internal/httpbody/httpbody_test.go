@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"encoding/json"
 	"net/http"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -61,4 +62,26 @@ func FuzzBody(f *testing.F) {
 			require.Equal(t, isComparable, httpbody.Equal(contentType, body, contentType, httpbody.Put(rest, fields)))
 		}
 	})
+}
+
+// Logs store hashes of these texts, and of the bytes where there is none.
+func TestCanonicalJSON(t *testing.T) {
+	inLists := func(n int, value string) string { return strings.Repeat("[", n) + value + strings.Repeat("]", n) }
+	for body, want := range map[string]string{
+		` {"b":[1.0,1e400,null], "\u0061":"\ud83d\ude00\ufffd", "c":{}}`: "{1:a=7:😀\ufffd,1:b=[1.0,1e400,null],1:c={}}",
+		inLists(100, "1"):    inLists(100, "1"),
+		inLists(101, ""):     inLists(101, ""),
+		inLists(101, "1"):    "",
+		inLists(102, ""):     "",
+		`{"a":1,"\u0061":1}`: "",
+		`"\ud800"`:           "",
+		"\"\xff\"":           "",
+		`{} {}`:              "",
+	} {
+		text, ok := httpbody.Canonical("application/json", []byte(body))
+		require.Equal(t, want != "", ok, body)
+		if ok {
+			require.Equal(t, "[16:application/json,{},"+want+"]", text)
+		}
+	}
 }
