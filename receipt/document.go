@@ -1,15 +1,11 @@
 package receipt
 
 import (
-	"bytes"
-	"encoding/json"
+	"encoding/json/v2"
 	"errors"
 	"fmt"
 	"mime"
 	"net/http"
-	"strings"
-
-	"github.com/intentlog/intentlog/intent"
 )
 
 // protocolVersion marks a body as a receipt document. A response without it may come from a proxy
@@ -58,8 +54,11 @@ func parseDocument(key string, resp Response) (doc document, err error) {
 	if mt, _, err := mime.ParseMediaType(resp.Header.Get("Content-Type")); err != nil || mt != "application/json" {
 		return doc, fmt.Errorf("%w: status %d: content type is %.80q, want application/json", ReasonUnexpectedResponse, resp.StatusCode, resp.Header.Get("Content-Type"))
 	}
-	if err := strictJSON(resp.Body, &doc); err != nil {
-		return doc, fmt.Errorf("%w: status %d: receipt document: %w", ReasonUnexpectedResponse, resp.StatusCode, err)
+
+	// An unknown field might change the meaning of the document. Unmarshal also refuses ambiguous
+	// JSON, such as a duplicate key, or "Action_ID" for "action_id".
+	if err := json.Unmarshal(resp.Body, &doc, json.RejectUnknownMembers(true)); err != nil {
+		return doc, fmt.Errorf("%w: status %d: receipt document: %.200w", ReasonUnexpectedResponse, resp.StatusCode, err)
 	}
 
 	statuses, known := statusesOf[doc.State]
@@ -79,40 +78,4 @@ func parseDocument(key string, resp Response) (doc document, err error) {
 		return doc, fmt.Errorf("%w: status %d: %w", ReasonUnexpectedResponse, resp.StatusCode, err)
 	}
 	return doc, nil
-}
-
-// strictJSON rejects unknown fields, which might change the meaning of the document, and
-// ambiguous JSON, such as duplicate keys.
-func strictJSON(text []byte, doc *document) error {
-	if _, err := intent.Canonical(text); err != nil {
-		return err // duplicate keys, trailing data, not UTF-8
-	}
-	if err := exactKeys(text); err != nil {
-		return err
-	}
-
-	dec := json.NewDecoder(bytes.NewReader(text))
-	dec.DisallowUnknownFields()
-	return dec.Decode(doc)
-}
-
-// exactKeys requires an object whose keys are lower case at every level. encoding/json would
-// also accept "Action_ID" for "action_id".
-func exactKeys(text []byte) error {
-	var fields map[string]json.RawMessage
-	if err := json.Unmarshal(text, &fields); err != nil || fields == nil {
-		return errors.New("not a JSON object")
-	}
-
-	for name, value := range fields {
-		if name != strings.ToLower(name) {
-			return fmt.Errorf("unknown field %.40q", name)
-		}
-		if value[0] == '{' {
-			if err := exactKeys(value); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
 }
