@@ -1031,3 +1031,13 @@ func TestClientIdleTimeout(t *testing.T) {
 		require.ErrorAs(t, err, new(*intentlog.HeldError))
 	})
 }
+
+func TestCallErrorOmitsPassword(t *testing.T) {
+	const address = "https://ann:hunter2@pay.example/charges"
+	w := intenttest.Open(t, nil)
+	for _, request := range []intent.Pattern{intent.Match("payments", "POST "+address), intent.Match(address, "POST /charges")} {
+		err := w.Call(t.Context(), "order", "charge", request, func(context.Context) error { return nil })
+		require.ErrorContains(t, err, "https://")
+		require.NotContains(t, err.Error(), "hunter2")
+	}
+}

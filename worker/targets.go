@@ -56,7 +56,7 @@ func (all *targets) service(ctx context.Context, name string) (*engine.Service, 
 		return svc, nil
 	}
 	if all.find == nil {
-		return nil, fmt.Errorf("%w: %.320q; add it to Options.Targets", intentlog.ErrUnknownTarget, name)
+		return nil, fmt.Errorf("%w: %s; add it to Options.Targets", intentlog.ErrUnknownTarget, ids.Quote(name))
 	}
 
 	name = strings.Clone(name) // The limits keep it, and FindTarget may too.
@@ -72,7 +72,7 @@ func (all *targets) service(ctx context.Context, name string) (*engine.Service, 
 	if err != nil {
 		// A pending action isn't held for this. Its polls would just stop, without anyone noticing.
 		all.findFailures.Failed(ctx, name, "error", err)
-		return nil, fmt.Errorf("%w: %.320q: %w", intentlog.ErrUnknownTarget, name, err)
+		return nil, fmt.Errorf("%w: %s: %w", intentlog.ErrUnknownTarget, ids.Quote(name), err)
 	}
 
 	svc, err := all.newService(name, t)

@@ -1,6 +1,7 @@
 package headers
 
 import (
+	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -20,7 +21,7 @@ func Check(method, path string, header http.Header) error {
 	switch {
 	case method == "" && path == "": // It isn't an HTTP request.
 	case method == "" || !methodByte.ContainsAll(method):
-		return fmt.Errorf("method %.320q is not valid; use an HTTP method in uppercase, such as POST", method)
+		return fmt.Errorf("method %s is not valid; use an HTTP method in uppercase, such as POST", ids.Quote(method))
 	case method == http.MethodConnect || method == http.MethodTrace:
 		return fmt.Errorf("method %s is not valid for an action", method)
 	}
@@ -48,17 +49,21 @@ func checkPath(path string) error {
 
 	// A path that begins with "//" would be resolved as another host.
 	hasOneSlash := strings.HasPrefix(path, "/") && !strings.HasPrefix(path, "//")
-	if (path != "" && !hasOneSlash) || !pathByte.ContainsAll(path) {
-		return fmt.Errorf("path %.320q must begin with a single slash and be escaped; use url.PathEscape for its segments", path)
+	if path != "" && !hasOneSlash {
+		// It is often a whole URL, which may contain a password or be a secret itself.
+		return errors.New("the path must begin with a single slash; the scheme and the host belong in Target.Base")
+	}
+	if !pathByte.ContainsAll(path) {
+		return fmt.Errorf("path %s must be escaped; use url.PathEscape for its segments", ids.Quote(path))
 	}
 	if !queryByte.ContainsAll(query) {
-		return fmt.Errorf("path %.320q has an unescaped character in its query; use url.QueryEscape", path)
+		return fmt.Errorf("path %s has an unescaped character in its query; use url.QueryEscape", ids.Quote(path))
 	}
 	if _, err := url.PathUnescape(path); err != nil {
-		return fmt.Errorf("path %.320q: %w", path, err)
+		return fmt.Errorf("path %s: %w", ids.Quote(path), err)
 	}
 	if HasDotSegment(path) {
-		return fmt.Errorf("path %.320q has a dot segment (. or ..), which could escape the target's Base; remove it", path)
+		return fmt.Errorf("path %s has a dot segment (. or ..), which could escape the target's Base; remove it", ids.Quote(path))
 	}
 	return nil
 }
@@ -83,7 +88,8 @@ const reservedPrefix = "intentlog-"
 func checkField(name, value string) error {
 	switch {
 	case name == "" || !nameByte.ContainsAll(name) || strings.EqualFold(name[:min(len(name), len(reservedPrefix))], reservedPrefix):
-		return fmt.Errorf("header name %.320q is not allowed; use letters, digits and - _ . and don't begin with Intentlog-", name)
+		withoutValue := strings.SplitAfter(name, ":")[0] // The name may be a whole line, with a credential.
+		return fmt.Errorf("header name %.320q is not allowed; use letters, digits and - _ . and don't begin with Intentlog-", withoutValue)
 	case Connection(name):
 		return fmt.Errorf("header %.320q is specific to one connection, and can't be recorded; remove it", name)
 	case valueByte.ContainsAll(value):

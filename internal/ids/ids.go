@@ -29,8 +29,8 @@ func Check(what, s string, limit int) error {
 
 	for i := 0; i < len(s); i++ {
 		if !idByte[s[i]] {
-			return fmt.Errorf("%s %q contains %q at byte %d; use ASCII letters, digits and . _ : -, or convert the text with intent.ID; %s",
-				what, s, []rune(s[i:])[0], i, dontReplace)
+			return fmt.Errorf("%s %s contains %q at byte %d; use ASCII letters, digits and . _ : -, or convert the text with intent.ID; %s",
+				what, Quote(s), []rune(s[i:])[0], i, dontReplace)
 		}
 	}
 	return nil
@@ -175,4 +175,13 @@ func isUUID(s string) bool {
 		s = rest
 	}
 	return len(s) == 12 && hexByte.ContainsAll(s)
+}
+
+// Quote quotes a name or a pattern for the error that refuses it. The mistake is often a whole URL,
+// which may contain a password, so Quote leaves out whatever follows its scheme.
+func Quote(text string) string {
+	if scheme, _, isURL := strings.Cut(text, "://"); isURL {
+		text = scheme + "://..."
+	}
+	return fmt.Sprintf("%.320q", text)
 }

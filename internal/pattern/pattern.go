@@ -12,6 +12,8 @@ import (
 	"strings"
 
 	"golang.org/x/net/http/httpguts"
+
+	"github.com/intentlog/intentlog/internal/ids"
 )
 
 // A Pattern selects requests. The values in Params and Header may contain wildcards, and an empty
@@ -39,7 +41,7 @@ func Parse(text string) (Pattern, error) {
 		err = p.check()
 	}
 	if err != nil {
-		return Pattern{}, fmt.Errorf("pattern %.320q: %w", text, err)
+		return Pattern{}, fmt.Errorf("pattern %s: %w", ids.Quote(text), err)
 	}
 	return p, nil
 }

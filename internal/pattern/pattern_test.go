@@ -135,7 +135,7 @@ func TestParseInvalid(t *testing.T) {
 	} {
 		_, err := pattern.Parse(text)
 		require.ErrorContains(t, err, want, text)
-		require.ErrorContains(t, err, text)
+		require.ErrorContains(t, err, strings.Replace(text, "//a/b", "//...", 1))
 	}
 }
 
