@@ -1,11 +1,12 @@
 package receipt
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
 	"net/http"
+
+	"github.com/intentlog/intentlog/internal/httpbody"
 )
 
 // A Receipt is the evidence that a request took effect, or that the service has accepted it. It
@@ -77,7 +78,7 @@ func As[T any](r *Receipt, err error) (response T, _ error) {
 		return response, fmt.Errorf("%w: status %d, reference %q", ErrNoBody, r.StatusCode, r.Reference)
 	}
 
-	if err := json.Unmarshal(r.Body, &response); err != nil {
+	if err := httpbody.Unmarshal(r.Body, &response); err != nil {
 		return response, fmt.Errorf("request took effect, but its response can't be decoded as %T: %w", response, err)
 	}
 	return response, nil

@@ -1,6 +1,7 @@
 package receipt_test
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -67,5 +68,28 @@ func TestAs(t *testing.T) {
 		if row.want != nil {
 			require.ErrorIs(t, err, row.want, name)
 		}
+	}
+}
+
+func TestAsErrorOmitsData(t *testing.T) {
+	type line struct {
+		Amount int8           `json:"amount,omitzero"`
+		Shares map[string]int `json:"shares"`
+	}
+	type order struct {
+		Lines  []*line
+		ByUser map[string]line
+		ByID   map[int]int
+	}
+
+	for body, want := range map[string]string{
+		`{"lines":[{"shares":{"ann@example.com":"5"}}]}`: `string into int in the field "Lines.shares"`,
+		`{"lines":[{},{"amount":4111111111111111}]}`:     `number into int8 in the field "Lines.amount"`,
+		`{"byuser":{"ann@example.com":{"amount":true}}}`: `bool into int8 in the field "ByUser"`,
+		`{"byid":{"ann@example.com":1}}`:                 `number into int in the field "ByID"`,
+	} {
+		_, err := receipt.As[order](&receipt.Receipt{Body: []byte(body)}, nil)
+		require.EqualError(t, err, "request took effect, but its response can't be decoded as receipt_test.order: json: cannot unmarshal "+want)
+		require.ErrorAs(t, err, new(*json.UnmarshalTypeError))
 	}
 }

@@ -195,7 +195,7 @@ func getJSON(ctx context.Context, r receipt.Request, path string, v any) error {
 	if err != nil {
 		return err
 	}
-	if err := json.Unmarshal(resp.Body, v); err != nil {
+	if err := httpbody.Unmarshal(resp.Body, v); err != nil {
 		return outcomef(receipt.ReasonUnexpectedResponse, "decode the lookup's response: %v", err)
 	}
 	return nil

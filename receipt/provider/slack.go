@@ -9,6 +9,7 @@ import (
 	"reflect"
 	"slices"
 
+	"github.com/intentlog/intentlog/internal/httpbody"
 	"github.com/intentlog/intentlog/receipt"
 )
 
@@ -209,5 +210,5 @@ func getSlack(ctx context.Context, r receipt.Request, path string, v any) error 
 	case err != nil:
 		return err
 	}
-	return json.Unmarshal(body, v)
+	return httpbody.Unmarshal(body, v)
 }
