@@ -8,21 +8,52 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+
+	"github.com/intentlog/intentlog/intent"
 )
 
 // decodeComputed is like decodeResult, but refuses to drop a field. After a release has renamed one,
 // its value would otherwise read as zero, and the rest of the job would act on that.
-//
-// DisallowUnknownFields alone won't do. It doesn't reach into a type that decodes itself, and it
-// refuses a field that a type's MarshalJSON derives from the others.
 func decodeComputed[T any](what string, text []byte) (T, error) {
 	result, err := decodeResult[T](what, text)
-	again, _ := json.Marshal(result) // After an error, every field is examined below.
-	if err != nil || bytes.Equal(again, text) {
+	if err != nil {
 		return result, err
 	}
 
-	var strict, zero T
+	if name, isDropped := droppedField(text, result); isDropped {
+		var zero T
+		return zero, fmt.Errorf("the %s has the field %q, which %T lacks; keep that field in the type until the jobs that have recorded it have ended", what, name, result)
+	}
+	return result, nil
+}
+
+// encodeComputed is like encodeResult, but also refuses a result that decodeComputed would refuse.
+// Once recorded, that would fail every run.
+func encodeComputed[T any](what string, result T) ([]byte, error) {
+	text, err := encodeResult(what, result)
+	if err != nil {
+		return nil, err
+	}
+
+	decoded, _ := decodeResult[T](what, text) // encodeResult has checked that.
+	if name, isDropped := droppedField(text, decoded); isDropped {
+		return nil, fmt.Errorf("%w: %s must survive a round trip through encoding/json: %T writes the field %q, but doesn't read it; decode that field too, or leave it out",
+			intent.ErrInvalid, what, result, name)
+	}
+	return text, nil
+}
+
+// droppedField returns the name of a field that was lost when text was decoded to result.
+//
+// DisallowUnknownFields alone won't do. It doesn't reach into a type that decodes itself, and it
+// refuses a field that a type's MarshalJSON derives from the others.
+func droppedField[T any](text []byte, result T) (name string, isDropped bool) {
+	again, _ := json.Marshal(result) // After an error, every field is examined below.
+	if bytes.Equal(again, text) {
+		return "", false
+	}
+
+	var strict T
 	dec := json.NewDecoder(bytes.NewReader(text))
 	dec.DisallowUnknownFields()
 	hasUnknown := dec.Decode(&strict) != nil
@@ -33,10 +64,10 @@ func decodeComputed[T any](what string, text []byte) (T, error) {
 	})
 	for _, name := range slices.Sorted(maps.Keys(missing)) {
 		if missing[name] && !isRead[T](name, text, again) {
-			return zero, fmt.Errorf("the %s has the field %q, which %T lacks; keep that field in the type until the jobs that have recorded it have ended", what, name, result)
+			return name, true
 		}
 	}
-	return result, nil
+	return "", false
 }
 
 // isRead reports whether a field that T doesn't encode affects its value anyway, as when its

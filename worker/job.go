@@ -383,9 +383,10 @@ func (j *Job) Call(ctx context.Context, name string, request intent.Pattern, fn 
 // [JobResult]. If fn returns an error, Compute returns it and records no result. Each such attempt
 // adds events to the job, so don't use Compute to wait for something.
 //
-// If the recorded result has a field that T lacks, Compute returns an error that names it. So to
-// rename a field, keep its old name in a json tag. A field that you add reads as zero in the jobs
-// that are already open.
+// If the recorded result has a field that T lacks, Compute returns an error that names it, even if
+// the field is empty. So to rename a field, keep its old name in a json tag. A field that you add
+// reads as zero in the jobs that are already open. If you then roll that release back, the jobs
+// that have recorded the new field stall until T has it again.
 //
 // Each computation needs its own name, of 1 to 1,024 bytes of UTF-8. If the name has already
 // returned a result in this run, Compute returns [intentlog.ErrActionReused], because a loop would
@@ -415,12 +416,9 @@ func Compute[T any](ctx context.Context, j *Job, name string, fn func(context.Co
 		if err != nil {
 			return zero, err
 		}
-		text, err = encodeResult(what, got)
+		text, err = encodeComputed(what, got)
 		if err != nil {
 			return zero, err
-		}
-		if _, err := decodeComputed[T](what, text); err != nil { // Once recorded, it would fail every run.
-			return zero, fmt.Errorf("%w: %s must survive a round trip through encoding/json: %w", intent.ErrInvalid, what, errors.Unwrap(err))
 		}
 
 		err = j.useLog(ctx, name, func() (err error) {

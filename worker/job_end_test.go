@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"encoding/json/jsontext"
+	jsonv2 "encoding/json/v2"
 	"errors"
 	"fmt"
 	"net/http"
@@ -444,6 +446,80 @@ func TestComputeWithDerivedAndAddedField(t *testing.T) {
 		_, _, w := jobWorld(t)
 		require.ErrorIs(t, discounted(t, w, before{withNet{10000, 1500}, struct{ B, A int }{}}, nil), errInterrupted)
 		require.NoError(t, discounted(t, w, after{}, func(p after) int { return p.Price.Total }))
+	})
+}
+
+func TestComputeRefusesEmptyUnknownField(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		service, _, w := jobWorld(t)
+		require.ErrorIs(t, discounted(t, w, struct{ Total, Share int }{10000, 0}, nil), errInterrupted)
+		require.ErrorContains(t, discounted(t, w, struct{ Total int }{}, func(p struct{ Total int }) int { return p.Total }), `"Share"`)
+		require.Zero(t, service.sent())
+	})
+}
+
+// basket contains cycles once it is decoded.
+type basket struct {
+	Total int
+	Note  any
+
+	Self   *basket        `json:",omitzero"`
+	Shared map[string]any `json:",omitzero"`
+	List   []any          `json:",omitzero"`
+}
+
+func (b basket) MarshalJSON() ([]byte, error) {
+	return json.Marshal(map[string]any{"Total": b.Total, "Note": b.Note})
+}
+
+func (b *basket) UnmarshalJSONFrom(dec *jsontext.Decoder) error {
+	b.Self = b
+	b.Shared = map[string]any{}
+	b.Shared["self"] = b.Shared
+	b.List = []any{nil, json.Number("9007199254740993")}
+	b.List[0] = b.List
+
+	type plain basket
+	return jsonv2.UnmarshalDecode(dec, (*plain)(b))
+}
+
+func TestComputeWithCycle(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		service, _, w := jobWorld(t)
+		total := func(b *basket) int { return b.Self.Total }
+		require.ErrorContains(t, discounted(t, w, &basket{Note: int64(1<<53 + 1)}, total), "rounded")
+		require.NoError(t, discounted(t, w, &basket{Total: 10000}, total))
+		require.Equal(t, 1, service.sent())
+	})
+}
+
+// writeOnly encodes a field that it can neither decode nor derive.
+type writeOnly struct{ discount int }
+
+func (p writeOnly) MarshalJSON() ([]byte, error) {
+	if p.discount == 0 {
+		return []byte("{}"), nil
+	}
+	return json.Marshal(map[string]int{"Discount": p.discount})
+}
+
+func TestComputeWithFieldThatIsOnlyWritten(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		service, _, w := jobWorld(t)
+		err := discounted(t, w, writeOnly{1500}, func(p writeOnly) int { return 10000 - p.discount })
+		require.ErrorIs(t, err, intent.ErrInvalid)
+		require.ErrorContains(t, err, `writes the field "Discount"`)
+		require.Zero(t, service.sent())
+	})
+}
+
+func TestComputeErrorOmitsKeys(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, _, w := jobWorld(t)
+		require.ErrorIs(t, discounted(t, w, map[string]string{"ann@example.com": "5"}, nil), errInterrupted)
+		err := discounted(t, w, map[string]int{}, nil)
+		require.ErrorContains(t, err, "cannot unmarshal string into int")
+		require.NotContains(t, err.Error(), "ann@")
 	})
 }
 

@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/intentlog/intentlog/intent"
+	"github.com/intentlog/intentlog/internal/httpbody"
 )
 
 // encodeResult encodes the result of a computation or a job. It refuses one that can't be decoded
@@ -33,7 +34,7 @@ func encodeResult[T any](what string, result T) ([]byte, error) {
 
 func decodeResult[T any](what string, text []byte) (T, error) {
 	var result, zero T
-	if err := json.Unmarshal(text, &result); err != nil {
+	if err := httpbody.Unmarshal(text, &result); err != nil {
 		return zero, fmt.Errorf("the recorded %s can't be decoded as %T; use a type that is compatible with the earlier run's: %w", what, result, err)
 	}
 	return result, nil
@@ -44,52 +45,72 @@ func decodeResult[T any](what string, text []byte) (T, error) {
 // 64-bit IDs.
 func checkDecodes[T any](result T, text []byte) error {
 	var decoded, unrounded T
-	if err := json.Unmarshal(text, &decoded); err != nil || reflect.DeepEqual(decoded, result) {
+	if err := httpbody.Unmarshal(text, &decoded); err != nil || reflect.DeepEqual(decoded, result) {
 		return err
 	}
 
 	dec := json.NewDecoder(bytes.NewReader(text))
 	dec.UseNumber()
-	if dec.Decode(&unrounded) == nil && hasRoundedNumber(reflect.ValueOf(&unrounded)) {
+
+	// A long number that is there without UseNumber too was kept by the type's own decoder.
+	count := func(v *T) int { return longNumbers(reflect.ValueOf(v), map[pointee]bool{}) }
+	if dec.Decode(&unrounded) == nil && count(&unrounded) > count(&decoded) {
 		return errors.New("a long number in an interface value would be rounded to a float64; use a string, or a field of type int64 or json.Number")
 	}
 	return nil
 }
 
-// hasRoundedNumber reports whether v contains an interface value with a number that a float64 can't
-// hold. It skips the types that decode themselves. They choose their own numbers, and may contain
-// cycles.
-func hasRoundedNumber(v reflect.Value) bool {
-	if !v.IsValid() || decodesItself(v.Type()) {
-		return false
+// A pointee identifies what a pointer, a map or a slice refers to.
+type pointee struct {
+	t       reflect.Type
+	address uintptr
+	length  int
+}
+
+// longNumbers counts the interface values in v that have a json.Number which a float64 can't hold.
+// It looks at each pointee once, because an UnmarshalJSONFrom method may have made a cycle.
+func longNumbers(v reflect.Value, seen map[pointee]bool) (n int) {
+	if !v.IsValid() || decodesWithoutOptions(v.Type()) {
+		return 0
+	}
+
+	if kind := v.Kind(); kind == reflect.Pointer || kind == reflect.Map || kind == reflect.Slice {
+		p := pointee{t: v.Type(), address: v.Pointer()}
+		if kind == reflect.Slice {
+			p.length = v.Len()
+		}
+		if seen[p] {
+			return 0
+		}
+		seen[p] = true
 	}
 
 	switch v.Kind() {
 	case reflect.Interface:
-		if number, ok := v.Interface().(json.Number); ok {
-			return isRounded(number)
+		if number, ok := v.Interface().(json.Number); ok && isRounded(number) {
+			return 1
 		}
-		return hasRoundedNumber(v.Elem())
+		return longNumbers(v.Elem(), seen)
 	case reflect.Pointer:
-		return hasRoundedNumber(v.Elem())
+		return longNumbers(v.Elem(), seen)
 	case reflect.Slice, reflect.Array, reflect.Map:
 		for _, element := range v.Seq2() {
-			if hasRoundedNumber(element) {
-				return true
-			}
+			n += longNumbers(element, seen)
 		}
 	case reflect.Struct:
 		for field, value := range v.Fields() {
 			isEncoded := field.IsExported() || (field.Anonymous && field.Type.Kind() == reflect.Struct)
-			if isEncoded && field.Tag.Get("json") != "-" && hasRoundedNumber(value) {
-				return true
+			if isEncoded && field.Tag.Get("json") != "-" {
+				n += longNumbers(value, seen)
 			}
 		}
 	}
-	return false
+	return n
 }
 
-func decodesItself(t reflect.Type) bool {
+// decodesWithoutOptions reports whether a type decodes itself out of the reach of UseNumber. An
+// UnmarshalJSONFrom method does get that option, and may pass it on to its fields.
+func decodesWithoutOptions(t reflect.Type) bool {
 	pointer := reflect.PointerTo(t)
 	return pointer.Implements(reflect.TypeFor[json.Unmarshaler]()) || pointer.Implements(reflect.TypeFor[encoding.TextUnmarshaler]())
 }
