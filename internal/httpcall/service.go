@@ -102,7 +102,7 @@ func (s *Service) WithLongResponses() *Service {
 // query, and the length of the match. If several services match, the caller should prefer the
 // longest.
 func (s *Service) Below(u *url.URL) (path string, length int, ok bool) {
-	if s.base.Scheme != u.Scheme || !strings.EqualFold(hostPort(s.base), hostPort(u)) {
+	if s.base.Scheme != u.Scheme || !s.isAt(hostPort(u)) {
 		return "", 0, false
 	}
 
@@ -123,6 +123,13 @@ func (s *Service) Below(u *url.URL) (path string, length int, ok bool) {
 		path += "?" + query
 	}
 	return path, len(s.prefix) + len(s.base.RawQuery), true
+}
+
+// isAt reports whether a host is that of the base URL. The fake service of package intenttest has a
+// second one, which isn't known until a test asks for it, usually after it has opened its worker.
+func (s *Service) isAt(host string) bool {
+	fake, isFake := s.Transport.(interface{ IsAlias(alias, host string) bool })
+	return strings.EqualFold(hostPort(s.base), host) || (isFake && fake.IsAlias(host, s.base.Host))
 }
 
 // Host returns the host of the base URL, in a form that can be compared with those of other

@@ -8,6 +8,8 @@ import (
 
 // A Fault is what happens to one request in place of a normal success. Use one of the constants, or
 // the result of [Respond]. See [Service.Next].
+//
+// The empty Fault lets a request succeed, so Next("", LoseResponse) loses the second response.
 type Fault string
 
 // These are the faults other than an error response.
@@ -75,6 +77,8 @@ var noFault = behavior{effect: true, responds: true}
 // behavior returns what the fault makes the service do, and reports whether the fault is valid.
 func (f Fault) behavior() (behavior, bool) {
 	switch f {
+	case "":
+		return noFault, true
 	case LoseResponse:
 		return behavior{effect: true}, true
 	case LoseRequest:

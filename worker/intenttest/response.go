@@ -17,8 +17,8 @@ import (
 const defaultIDPrefix = "effect-"
 
 // defaultID returns the ID in one of the service's default objects, or "" for any other body.
-func defaultID(body []byte) string {
-	if id := httpbody.Field(body, "id"); strings.HasPrefix(id, defaultIDPrefix) {
+func (s *Service) defaultID(body []byte) string {
+	if id := cmp.Or(httpbody.Field(body, "id"), httpbody.Field(body, s.contract.Reference)); strings.HasPrefix(id, defaultIDPrefix) {
 		return id
 	}
 	return ""
@@ -32,8 +32,8 @@ func (s *Service) responseFor(i int) receipt.Response {
 	header := http.Header{}
 
 	fields := map[string]any{"id": id}
-	if name := s.contract.Reference; name != "" && !strings.Contains(name, ".") {
-		fields[name] = id
+	if path := strings.Split(s.contract.Reference, "."); path[0] != "" {
+		fields[path[0]] = nested(path[1:], id)
 	}
 
 	// Add what the SDKs for the built-in contracts need in order to recognize a success.
@@ -64,6 +64,17 @@ func (s *Service) responseFor(i int) receipt.Response {
 	}
 	header.Set("Content-Type", contentTypeOf(string(body)))
 	return receipt.Response{StatusCode: cmp.Or(s.Status, status), Header: header, Body: body}
+}
+
+// nested returns a value that has id at the given path, in which "0" is the index of a list.
+func nested(path []string, id string) any {
+	switch {
+	case len(path) == 0:
+		return id
+	case path[0] == "0":
+		return []any{nested(path[1:], id)}
+	}
+	return map[string]any{path[0]: nested(path[1:], id)}
 }
 
 // contentTypeOf guesses the type of a body that a test has provided.

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"fmt"
 	"io"
 	"maps"
 	"net/http"
@@ -12,6 +13,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -34,11 +36,15 @@ type Effect struct {
 // repeats an earlier one and the contract promises that repetitions have no effect. Reads, logins
 // and requests that match the contract's HTTP.NoEffect are not effects.
 //
+// The service runs in memory, so it works in a [testing/synctest] bubble. It opens a socket only if
+// you call [Service.URL].
+//
 // Set the fields before calling [Service.Target].
 type Service struct {
 	// Base is the base URL of the service's target. Set it to the real service's URL to test an SDK
 	// that isn't configured with [Service.URL]. Whatever it is, every request that the worker or
-	// its client sends to the target arrives at this fake. Defaults to [Service.URL].
+	// its client sends to the target arrives at this fake. The default is a made-up URL, which the
+	// worker's client treats as the same as [Service.URL].
 	Base string
 
 	// Body returns the response body for the n-th effect, counting from 1. The contract judges it,
@@ -46,8 +52,7 @@ type Service struct {
 	// as an event stream.
 	//
 	// The default is a small JSON object, such as {"id":"effect-1"}, that counts as an effect under
-	// any contract. It also has the ID in the field that Contract.Reference names, unless that is
-	// nested.
+	// any contract. It also has the ID in the field that Contract.Reference names.
 	Body func(n int) string
 
 	// Status is the status of successful responses. Defaults to 200, or to the real service's usual
@@ -60,7 +65,11 @@ type Service struct {
 
 	tb       testing.TB
 	contract receipt.Contract
-	server   *httptest.Server
+
+	host       string            // of the default Base
+	inMemory   http.RoundTripper // reaches the service without a socket
+	listen     func() string     // opens the socket once, and returns its URL
+	socketHost atomic.Value      // a string, once the socket is open
 
 	// mu guards the fields below.
 	mu       sync.Mutex
@@ -84,20 +93,34 @@ type object struct {
 // lookup couldn't tell apart two actions that send the same request.
 const actionHeader = "Intenttest-Action"
 
+// services numbers the services. Each needs a host of its own, because that is how a worker tells
+// them apart.
+var services atomic.Int64
+
 // NewService starts a service that deduplicates requests as the given contract promises, but
 // doesn't replay error responses. The contract may be one from package provider or your own. The
 // service is closed when the test ends.
 func NewService(tb testing.TB, contract receipt.Contract) *Service {
 	tb.Helper()
 
-	s := &Service{tb: tb, contract: contract}
-	s.server = httptest.NewServer(http.HandlerFunc(s.serve))
-	tb.Cleanup(s.server.Close)
+	s := &Service{tb: tb, contract: contract, host: fmt.Sprintf("intenttest-%d.invalid", services.Add(1))}
+	s.inMemory = httptest.NewTestServer(tb, http.HandlerFunc(s.serve)).Client().Transport
+
+	socket := httptest.NewTestServer(tb, http.HandlerFunc(s.serve))
+	s.listen = sync.OnceValue(func() string {
+		socket.Start()
+		s.socketHost.Store(socket.Listener.Addr().String())
+		return socket.URL
+	})
 	return s
 }
 
-// URL returns the URL that the service listens on, for configuring an SDK.
-func (s *Service) URL() string { return s.server.URL }
+// URL makes the service listen on a local socket too, and returns its URL. Use it to configure an
+// SDK or any other client.
+//
+// Don't call URL in a synctest bubble, where time stands still while a socket is open. Set
+// [Service].Base there, or give the SDK the Base of [Service.Target].
+func (s *Service) URL() string { return s.listen() }
 
 // Target returns a target that sends its requests to the service. It has no Auth; add one if the
 // worker has to resend an SDK's request by itself.
@@ -124,7 +147,7 @@ func (s *Service) Target() intentlog.Target {
 
 	if parse := c.HTTP.ParseResponse; parse != nil {
 		c.HTTP.ParseResponse = func(r receipt.Request, resp receipt.Response) (*receipt.Receipt, error) {
-			if id := defaultID(resp.Body); id != "" {
+			if id := s.defaultID(resp.Body); id != "" {
 				return &receipt.Receipt{Reference: id}, nil
 			}
 			return parse(r, resp)
@@ -135,7 +158,7 @@ func (s *Service) Target() intentlog.Target {
 			"": nil, "succeeded": nil, "pending": receipt.ErrPending, "failed": receipt.ErrRejected,
 		})
 		c.ParseObject = func(r receipt.Request, body []byte) (string, error) {
-			if id := defaultID(body); id != "" {
+			if id := s.defaultID(body); id != "" {
 				_, err := byStatus(r, body)
 				return id, err
 			}
@@ -144,11 +167,11 @@ func (s *Service) Target() intentlog.Target {
 	}
 	if isResponse := c.HTTP.ObjectIsResponse; isResponse != nil {
 		c.HTTP.ObjectIsResponse = func(r receipt.Request, body []byte) bool {
-			return defaultID(body) != "" || isResponse(r, body)
+			return s.defaultID(body) != "" || isResponse(r, body)
 		}
 	}
 
-	return intentlog.Target{Base: cmp.Or(s.Base, s.URL()), Contract: c, Transport: transport{s}, Timeout: 5 * time.Second}
+	return intentlog.Target{Base: cmp.Or(s.Base, "http://"+s.host), Contract: c, Transport: transport{s}, Timeout: 5 * time.Second}
 }
 
 // transport sends every request to a [Service], whatever its host. It also lets [Open] recognize
@@ -158,8 +181,12 @@ type transport struct{ service *Service }
 func (t transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	r = r.Clone(r.Context())
 	r.URL.Scheme = "http"
-	r.URL.Host = t.service.server.Listener.Addr().String()
-	return t.service.server.Client().Transport.RoundTrip(r)
+	return t.service.inMemory.RoundTrip(r)
+}
+
+// IsAlias lets the worker's client recognize [Service.URL] as the default Base.
+func (t transport) IsAlias(alias, host string) bool {
+	return host == t.service.host && alias == t.service.socketHost.Load()
 }
 
 // Effects returns the recorded effects in order. It includes pending effects, but not failed ones.
@@ -355,5 +382,5 @@ func (s *Service) lookup(_ context.Context, r receipt.Request) (*receipt.Receipt
 	}
 
 	resp := s.responseFor(i)
-	return &receipt.Receipt{Key: r.Key, Reference: defaultID(resp.Body), Response: resp}, nil
+	return &receipt.Receipt{Key: r.Key, Reference: s.defaultID(resp.Body), Response: resp}, nil
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
+	"github.com/intentlog/intentlog/internal/test/bothapis"
 	_ "github.com/intentlog/intentlog/internal/test/quiet"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/receipt/provider"
@@ -106,7 +107,77 @@ func TestPendingMisused(t *testing.T) {
 func TestUnknownFault(t *testing.T) {
 	tb := &failing{TB: t}
 	intenttest.NewService(tb, receipt.Contract{}).Next("lose everything", intenttest.Respond(503, ""), "")
-	require.Len(t, tb.errors, 2)
+	require.Len(t, tb.errors, 1)
+}
+
+func TestEmptyFault(t *testing.T) {
+	s := intenttest.NewService(t, receipt.Contract{})
+	w := intenttest.Open(t, &worker.Options{Targets: intentlog.Targets{"s": s.Target()}})
+	s.Next("", intenttest.LoseResponse)
+
+	_, err := w.Do(t.Context(), "job", "first", intent.POST("s", "/", 1))
+	require.NoError(t, err)
+	_, err = w.Do(t.Context(), "job", "second", intent.POST("s", "/", 2))
+	require.ErrorAs(t, err, new(*intentlog.HeldError))
+	require.Len(t, s.Effects(), 2)
+}
+
+func TestNestedReference(t *testing.T) {
+	for reference, want := range map[string]string{
+		"data.order.number": `{"id":"effect-1","data":{"order":{"number":"effect-1"}}}`,
+		"payments.0.id":     `{"id":"effect-1","payments":[{"id":"effect-1"}]}`,
+		"id.value":          `{"id":{"value":"effect-1"}}`,
+	} {
+		byState := receipt.ByField("state", map[string]error{"paid": nil})
+		for _, contract := range []receipt.Contract{{Reference: reference}, {Reference: reference, ParseObject: byState}} {
+			s := intenttest.NewService(t, contract)
+			w := intenttest.Open(t, &worker.Options{Targets: intentlog.Targets{"s": s.Target()}})
+
+			got, err := w.Do(t.Context(), "job", "thing", intent.POST("s", "/", 1))
+			require.NoError(t, err)
+			require.Equal(t, "effect-1", got.Reference)
+			require.JSONEq(t, want, string(got.Body))
+			require.Len(t, s.Effects(), 1)
+		}
+	}
+}
+
+// The worker is open before the sockets are, and must still tell which service an SDK means.
+func TestURLAfterTarget(t *testing.T) {
+	pay := intenttest.NewService(t, receipt.Contract{})
+	mail := intenttest.NewService(t, receipt.Contract{})
+	w := intenttest.Open(t, &worker.Options{Targets: intentlog.Targets{"pay": pay.Target(), "mail": mail.Target()}})
+	charge := func(job, base string) error {
+		return w.Call(t.Context(), job, "charge", intent.Match("pay", "POST /charges"), func(ctx context.Context) error {
+			resp, err := w.ClientFor(ctx).PostForm(base+"/charges", url.Values{"job": {job}})
+			if err != nil {
+				return err
+			}
+			return resp.Body.Close()
+		})
+	}
+
+	require.NoError(t, charge("socket", pay.URL()))
+	require.NoError(t, charge("memory", pay.Target().Base))
+	require.ErrorIs(t, charge("other-socket", mail.URL()), intentlog.ErrUnexpectedRequest)
+	require.ErrorIs(t, charge("other-memory", mail.Target().Base), intentlog.ErrUnexpectedRequest)
+	require.Len(t, pay.Effects(), 2)
+	require.Empty(t, mail.Effects())
+}
+
+func TestFaultsInBubble(t *testing.T) {
+	for _, fault := range []intenttest.Fault{intenttest.LoseRequest, intenttest.LoseResponse, intenttest.Respond(503, "")} {
+		bothapis.Run(t, string(fault), func(t *testing.T, api bothapis.API) {
+			s := intenttest.NewService(t, receipt.Contract{KeyTTL: time.Hour})
+			s.Next(fault)
+
+			_, err := api.Open(t, memstore.New(nil), s.Target()).Do("job", "thing", intent.POST(bothapis.Target, "/", 1))
+			require.NoError(t, err)
+			time.Sleep(24 * time.Hour) // This would never end if a socket were open.
+			require.Equal(t, 2, s.Requests())
+			require.Len(t, s.Effects(), 1)
+		})
+	}
 }
 
 // The real contract judges a body of the test's own.

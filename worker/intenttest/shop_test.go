@@ -8,9 +8,7 @@ import (
 	"database/sql"
 	"errors"
 	"net/http"
-	"net/http/httptest"
 	"path/filepath"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -21,7 +19,6 @@ import (
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
-	"github.com/intentlog/intentlog/store/memstore"
 	"github.com/intentlog/intentlog/store/sqlitestore"
 	"github.com/intentlog/intentlog/worker"
 	"github.com/intentlog/intentlog/worker/intenttest"
@@ -70,23 +67,13 @@ func TestLostResponseChargesOnce(t *testing.T) {
 	require.Len(t, pay.Effects(), 1)
 }
 
-// throttled is a service that answers every request with 429.
-type throttled struct{ requests atomic.Int32 }
-
-func (s *throttled) RoundTrip(*http.Request) (*http.Response, error) {
-	s.requests.Add(1)
-	resp := httptest.NewRecorder()
-	resp.WriteHeader(http.StatusTooManyRequests)
-	return resp.Result(), nil
-}
-
 func TestChargeBacksOffAndExpires(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		service := new(throttled)
-		target := intentlog.Target{Base: "https://pay.example", Transport: service, Contract: contract}
-		w, err := worker.Open(t.Context(), memstore.New(nil), &worker.Options{Targets: intentlog.Targets{"payments": target}})
-		require.NoError(t, err)
-		defer w.Close()
+		pay := intenttest.NewService(t, contract)
+		for range 100 {
+			pay.Next(intenttest.Respond(http.StatusTooManyRequests, ""))
+		}
+		w := intenttest.Open(t, &worker.Options{Targets: intentlog.Targets{"payments": pay.Target()}})
 		go w.Run(t.Context())
 
 		urgent := charge
@@ -94,9 +81,9 @@ func TestChargeBacksOffAndExpires(t *testing.T) {
 		require.NoError(t, w.Enqueue(t.Context(), "order-1", "charge", urgent))
 		time.Sleep(2 * time.Hour)
 
-		_, err = w.Receipt(t.Context(), "order-1", "charge")
+		_, err := w.Receipt(t.Context(), "order-1", "charge")
 		require.ErrorIs(t, err, intentlog.ErrNoEffect)
-		require.InDelta(t, 25, service.requests.Load(), 20) // retried, but with backoff
+		require.InDelta(t, 25, pay.Requests(), 20) // retried, but with backoff
 
 		rejected, isRejected := errors.AsType[*intentlog.RejectedError](err)
 		require.True(t, isRejected)
