@@ -130,6 +130,67 @@ func TestSlowLogSharesReadings(t *testing.T) {
 	})
 }
 
+func TestImpatientCallersDelayNobody(t *testing.T) {
+	runShop(t, "Worker", func(t *testing.T, s *shop) {
+		const delay = 800 * time.Millisecond
+		log := delayedLog{WorkerStore: s.log, before: func(ctx context.Context, _ logCall) error { return backoff.Sleep(ctx, delay) }}
+		w, err := worker.Open(t.Context(), log, &worker.Options{Targets: s.options().Targets})
+		require.NoError(t, err)
+		defer w.Close()
+
+		var callers sync.WaitGroup
+		defer callers.Wait()
+		for n := range 800 {
+			time.Sleep(50 * time.Millisecond)
+			callers.Go(func() {
+				patience := time.Second / 2
+				if n%100 == 1 {
+					patience = 10 * delay
+				}
+				ctx, cancel := context.WithTimeout(t.Context(), patience)
+				defer cancel()
+				_, err := w.Do(ctx, fmt.Sprint("order-", n), "charge", charge)
+				assert.True(t, err == nil || patience < delay, "%v", err)
+			})
+		}
+	})
+}
+
+// The confirmation of the claim fails, and so does the second read after it.
+func TestFlappingLogCostsNoReview(t *testing.T) {
+	runShop(t, "Send", func(t *testing.T, s *shop) {
+		s.target.Contract = receipt.Contract{}
+		calls := 0
+		require.NoError(t, s.ordersThrough(delayedLog{WorkerStore: s.log, before: func(context.Context, logCall) error {
+			time.Sleep(800 * time.Millisecond)
+			calls++
+			if calls == 4 || calls == 6 {
+				return errors.New("the log is down")
+			}
+			return nil
+		}})("order"))
+		require.Len(t, s.received(), 1)
+	})
+}
+
+func TestLogHangsAfterClaim(t *testing.T) {
+	withBothAPIs(t, "", func(t *testing.T, s *shop) {
+		delay := 800 * time.Millisecond
+		begun := time.Now()
+		require.Error(t, s.ordersThrough(delayedLog{
+			WorkerStore: s.log,
+			before:      func(ctx context.Context, _ logCall) error { return backoff.Sleep(ctx, delay) },
+			after: func(c logCall) {
+				if c.events > 0 {
+					delay = time.Hour
+				}
+			},
+		})("order"))
+		require.Less(t, time.Since(begun), 40*time.Second)
+		require.Empty(t, s.received())
+	})
+}
+
 func TestOneBudgetForFailingLog(t *testing.T) {
 	errDown := errors.New("the log is down")
 	for name, fault := range map[string]func(ctx context.Context, c logCall, since time.Duration) error{

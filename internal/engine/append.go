@@ -173,7 +173,7 @@ func (j *journal) write(ctx context.Context, after store.Head, batch []store.Eve
 
 	asked := time.Now()
 	var now time.Time
-	err := j.engine.CallStore(ctx, func(ctx context.Context) (err error) {
+	err := j.callStore(ctx, func(ctx context.Context) (err error) {
 		now, err = j.engine.store.Append(ctx, j.job, after, batch, index)
 		return err
 	})
@@ -189,6 +189,17 @@ func (j *journal) write(ctx context.Context, after store.Head, batch []store.Eve
 		j.engine.appendErr.Store(nil)
 	}
 	return nil
+}
+
+// callStore is like [Engine.CallStore], but the time that the pauses have taken to fail counts
+// toward its limit. A little is always left, so that the call can give its grant back.
+func (j *journal) callStore(ctx context.Context, call func(context.Context) error) error {
+	if spent := j.failures.onPauses; spent > 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, max(maxStoreCall-spent, maxAfterCancel))
+		defer cancel()
+	}
+	return j.engine.CallStore(ctx, call)
 }
 
 // checkFailedAppend finds out what became of an append that returned an error. first is its first
@@ -289,7 +300,7 @@ func (j *journal) hasFailedTooLong() bool {
 	if j.engine.Options.Lifetime.Open.Err() != nil {
 		patience = maxWhileClosing
 	}
-	return j.failures.duration() > patience
+	return j.failures.duration() >= patience
 }
 
 // failedAppends counts the appends that have failed since the last one that succeeded.

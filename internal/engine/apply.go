@@ -10,6 +10,7 @@ import (
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
+	"github.com/intentlog/intentlog/internal/backoff"
 	"github.com/intentlog/intentlog/internal/decide"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/ids"
@@ -32,7 +33,7 @@ func (p *Plan) Apply(ctx context.Context) (*Claim, error) {
 	case p.Decision == decide.Send && ctx.Err() != nil:
 		return nil, actionError(s.action, ctx.Err())
 	case p.Decision == decide.Send:
-		return s.applySend(ctx, s.journal.seen)
+		return s.applySend(ctx, s.journal.seen, maxAfterCancel)
 	}
 	return s.applyPlan(ctx, ctx, p.Decision, s.journal.seen)
 }
@@ -55,19 +56,19 @@ func (p *Plan) takeResolver() (s *resolver, wasApplied bool) {
 // applySend is applyPlan for a plan that sends a request.
 //
 // An append that is interrupted, as by a SIGTERM, may be stored anyway. Recovery would then assume
-// that its claim has sent a request, and might ask for a review. So the append gets time to finish,
+// that its claim has sent a request, and might ask for a review. So the append gets grace to finish,
 // and if the caller has left by then, the claim is given back.
 //
 // [Engine.Record] must not do the same for its first append. That also records the request, so a
 // call that has timed out on a locked log would be sent later, when otherwise it leaves no trace.
-func (s *resolver) applySend(ctx context.Context, head store.Head) (*Claim, error) {
-	extended, cancel := outlast(ctx, maxAfterCancel)
+func (s *resolver) applySend(ctx context.Context, head store.Head, grace time.Duration) (*Claim, error) {
+	extended, cancel := outlast(ctx, grace)
 	defer cancel()
 
 	claim, err := s.applyPlan(extended, ctx, decide.Send, head)
 	switch {
 	case claim != nil && ctx.Err() != nil:
-		return nil, actionError(s.action, claim.giveBack(ctx))
+		return nil, actionError(s.action, claim.giveBack(ctx, grace))
 	case err != nil && extended.Err() != nil:
 		return nil, actionError(s.action, fmt.Errorf("%w, and the log didn't acknowledge the write in time", ctx.Err()))
 	}
@@ -88,7 +89,7 @@ func (s *resolver) applyPlan(ctx, caller context.Context, planned decide.Verb, h
 	var claim *Claim
 	var err error
 	if planned == decide.Send {
-		err = s.journal.update(ctx, func() error { return s.claimPlanned(ctx, caller, head) })
+		err = s.claimPatiently(ctx, caller, head)
 	}
 
 	// Decide again, because the idempotency key or the intent may have expired during that append.
@@ -106,6 +107,23 @@ func (s *resolver) applyPlan(ctx, caller context.Context, planned decide.Verb, h
 		return claim, nil
 	}
 	return nil, s.outcome().Err()
+}
+
+// claimPatiently runs claimPlanned as a transaction. One of those gives up as soon as it can't read
+// the job, which would leave a claim that is already stored in doubt.
+func (s *resolver) claimPatiently(ctx, caller context.Context, head store.Head) error {
+	j := s.journal
+	for {
+		err := j.update(ctx, func() error { return s.claimPlanned(ctx, caller, head) })
+		if j.state != nil || !j.appended || !isTransient(err) {
+			return err
+		}
+
+		j.failures.add()
+		if j.hasFailedTooLong() || backoff.Sleep(ctx, backoff.Exponential(minBackoff, maxBackoff, j.failures.count)) != nil {
+			return err
+		}
+	}
 }
 
 // claimPlanned appends the claim for a planned request, unless the call already has it, the
@@ -220,6 +238,6 @@ func (e *Engine) Record(ctx context.Context, in intent.Intent, svc *Service) (_ 
 	s := j.resolverOf(j.state.Action(in.Action))
 	s.svc = svc
 	s.isRecording = true
-	claim, err := s.applySend(ctx, store.Head{})
+	claim, err := s.applySend(ctx, store.Head{}, maxStoreCall)
 	return claim, nil, err
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/http"
 	"sync"
+	"time"
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/internal/backoff"
@@ -85,8 +86,8 @@ func (c *Claim) Finish(ctx context.Context, got *receipt.Receipt, sendErr error)
 
 // giveBack records that the claim's request was never sent, because ctx has ended. The error always
 // matches that of ctx.
-func (c *Claim) giveBack(ctx context.Context) error {
-	extended, cancel := outlast(ctx, maxAfterCancel)
+func (c *Claim) giveBack(ctx context.Context, grace time.Duration) error {
+	extended, cancel := outlast(ctx, grace)
 	defer cancel()
 
 	c.result = decide.NotSent(receipt.ReasonUnreachable, fmt.Errorf("not sent: %w", ctx.Err()))

@@ -53,7 +53,7 @@ const (
 	maxOtherWorker  = time.Minute           // for another worker that processes the job
 	maxStoreCall    = 30 * time.Second      // for one call of the store, and for a log that keeps failing
 	maxWhileClosing = 2 * time.Second       // for a log that is unavailable during shutdown
-	maxAfterCancel  = 5 * time.Second       // for each append of a retry whose context has ended
+	maxAfterCancel  = 5 * time.Second       // for each append of a retry whose context has ended, or whose call has no time left
 	minBackoff      = 50 * time.Millisecond // first wait between requests, then doubling
 	maxBackoff      = 2 * time.Second       // longest wait between requests
 )

@@ -182,7 +182,7 @@ func (j *journal) read(ctx context.Context) error {
 // load calls Store.Load, and checks that the history is complete. asked is when the read began.
 func (j *journal) load(ctx context.Context) (h store.History, asked time.Time, err error) {
 	asked = time.Now()
-	err = j.engine.CallStore(ctx, func(ctx context.Context) (err error) {
+	err = j.callStore(ctx, func(ctx context.Context) (err error) {
 		h, err = j.engine.store.Load(ctx, j.job)
 		return err
 	})

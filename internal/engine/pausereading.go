@@ -21,6 +21,8 @@ type reading struct {
 	number int // in the order in which the readings began
 	begun  time.Time
 
+	isAbandoned bool // its caller has left; guarded by the mutex of the readings
+
 	err     error
 	head    store.Head
 	all     history.Pauses
@@ -72,15 +74,19 @@ func (e *Engine) readPauses(ctx context.Context) (*reading, error) {
 
 	before := all.count
 	isNew := func(r *reading) bool { return r != nil && r.number > before }
-	for {
+
+	// On a slow log, callers with short deadlines could take turns at readings that they never finish.
+	// So a call waits for no further reading once one was abandoned.
+	for mayWait := !e.readsAlone; ; {
 		var err error
-		switch {
+		switch running := all.running; {
 		case isNew(all.last) || all.last.timeLeft() > 0:
 			return all.last, nil
 		case isNew(all.failed):
 			return nil, all.failed.err
-		case all.running.timeLeft() > 0 && !e.readsAlone:
+		case running.timeLeft() > 0 && mayWait:
 			err = all.await(ctx, e)
+			mayWait = !running.isAbandoned
 		default:
 			err = all.read(ctx, e)
 		}
@@ -124,7 +130,9 @@ func (all *readings) end(r *reading) {
 	switch {
 	case r.err == nil && (all.last == nil || all.last.number < r.number):
 		all.last = r
-	case r.err != nil && !isInterruption(r.err):
+	case isInterruption(r.err):
+		r.isAbandoned = true
+	case r.err != nil:
 		all.failed = r
 	}
 

@@ -65,7 +65,13 @@ func (s *resolver) send(ctx context.Context, a *history.Action) error {
 
 	// Then claim the request in the log, or check that the call's claim is still the latest.
 	// A pause may have begun during any of these waits.
-	err = s.secureClaim(context.WithoutCancel(ctx), func() error { return s.heedPause(ctx) })
+	err = s.secureClaim(context.WithoutCancel(ctx), func() error {
+		err := s.heedPause(ctx)
+		if err == nil && s.engine.interruption(ctx) != nil {
+			return errStartOver // Nothing will be sent, and the next step ends the call.
+		}
+		return err
+	})
 	if err != nil {
 		return err
 	}
