@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"io"
 	"net/http"
+	"net/http/httptrace"
 	"time"
 
 	"golang.org/x/net/http2"
@@ -118,7 +119,8 @@ func http2Faults() []fault {
 		}
 		return f
 	}
-	refuse := func(p *peer2) { id := p.open(); p.refuseStream(); p.rst(id, http2.ErrCodeRefusedStream) }
+	refuse := func(p *peer2) { p.rst(p.open(), http2.ErrCodeRefusedStream) }
+	goAway := func(p *peer2) { p.open(); p.refuseStream(); _ = p.fr.WriteGoAway(0, http2.ErrCodeNo, nil) }
 	return []fault{
 		row("responded", responded, 1, "complete response", func(p *peer2) {
 			id := p.whole()
@@ -140,26 +142,25 @@ func http2Faults() []fault {
 			_ = p.fr.WriteGoAway(id, http2.ErrCodeNo, nil)
 			p.headers(id, true, ":status", "200")
 		}),
-		row("REFUSED_STREAM", notSent, 1, "RFC 9113 section 8.7: no processing has occurred", refuse),
-		row("REFUSED_STREAM after the body", notSent, 1, "RFC 9113 section 8.7: no processing has occurred", func(p *peer2) {
-			id := p.whole()
-			p.refuseStream()
-			p.rst(id, http2.ErrCodeRefusedStream)
+		row("REFUSED_STREAM", unknown, 1, "HAProxy also sends it after the work is done", refuse),
+		row("REFUSED_STREAM after the body", unknown, 1, "HAProxy also sends it after the work is done", func(p *peer2) {
+			p.rst(p.whole(), http2.ErrCodeRefusedStream)
 		}),
-		row("REFUSED_STREAM after 103", unknown, 1, "a peer that began to respond has processed something, whatever it says later", func(p *peer2) {
+		row("REFUSED_STREAM, then GOAWAY", unknown, 1, "the GOAWAY covers the stream", func(p *peer2) {
 			id := p.whole()
-			p.headers(id, false, ":status", "103")
 			p.rst(id, http2.ErrCodeRefusedStream)
+			_ = p.fr.WriteGoAway(id, http2.ErrCodeNo, nil)
 		}),
 		row("REFUSED_STREAM after the response's head", unknown, 1, "the response was not complete", func(p *peer2) {
 			id := p.whole()
 			p.headers(id, false, ":status", "200")
 			p.rst(id, http2.ErrCodeRefusedStream)
 		}),
-		empty(row("REFUSED_STREAM, no request body", unknown, 1, "the transport's own retry was stopped, and with it the cause was lost", func(p *peer2) { p.rst(p.open(), http2.ErrCodeRefusedStream) })),
-		row("GOAWAY below the stream", notSent, 1, "RFC 9113 section 6.8: not and never processed", func(p *peer2) {
-			p.open()
-			p.refuseStream()
+		empty(row("REFUSED_STREAM, no request body", unknown, 1, "net/http would send it again, and yet it promises nothing", refuse)),
+		row("GOAWAY below the stream", notSent, 1, "RFC 9113 section 6.8: not and never processed", goAway),
+		empty(row("GOAWAY below the stream, no request body", unknown, 1, "the transport's own retry was stopped, and with it the cause was lost", goAway)),
+		row("GOAWAY below the stream after 103", unknown, 1, "a peer that began to respond has processed something, whatever it says later", func(p *peer2) {
+			p.headers(p.whole(), false, ":status", "103")
 			_ = p.fr.WriteGoAway(0, http2.ErrCodeNo, nil)
 		}),
 		row("GOAWAY below the stream with an error", notSent, 1, "RFC 9113 section 6.8: not and never processed", func(p *peer2) {
@@ -207,16 +208,33 @@ func http2Faults() []fault {
 		{name: "http2/not HTTP/2 behind the handshake", want: unknown, seen: 0, why: "the connection had been handed over", run: func(w *world) (http.RoundTripper, *http.Request) {
 			return w.transport(), w.post("https://" + w.serve(tlsConfig("h2"), func(p *peer) { p.write("HTTP/1.1 400 Bad Request\r\n\r\n") }))
 		}},
-		{name: "http2/cleartext, REFUSED_STREAM", want: notSent, seen: 1, promised: true, why: "the same promise without TLS", run: func(w *world) (http.RoundTripper, *http.Request) {
+		{name: "http2/cleartext, GOAWAY", want: notSent, seen: 1, promised: true, why: "the same promise without TLS", run: func(w *world) (http.RoundTripper, *http.Request) {
 			tr := w.transport()
 			tr.Protocols = new(http.Protocols)
 			tr.Protocols.SetUnencryptedHTTP2(true)
-			return tr, w.post("http://" + w.serve(nil, over2(refuse)))
+			return tr, w.post("http://" + w.serve(nil, over2(goAway)))
 		}},
-		{name: "http2/reused connection, REFUSED_STREAM", want: notSent, seen: 1, promised: true, why: "the same promise on a later stream", run: func(w *world) (http.RoundTripper, *http.Request) {
+		{name: "http2/reused connection, REFUSED_STREAM", want: unknown, seen: 1, why: "it promises nothing on a later stream either", run: func(w *world) (http.RoundTripper, *http.Request) {
 			tr := w.transport()
 			base := "https://" + w.serve(tlsConfig("h2"), over2(func(p *peer2) { p.headers(p.whole(), true, ":status", "200"); refuse(p) }))
 			w.warm(tr, base)
+			return tr, w.post(base)
+		}},
+		{name: "http2/reused connection, GOAWAY before the stream", want: notSent, seen: 0, promised: true, why: "the connection opened no stream for it", run: func(w *world) (http.RoundTripper, *http.Request) {
+			tr := w.transport()
+			chosen := make(chan struct{})
+			retired := make(chan struct{})
+			base := "https://" + w.serve(tlsConfig("h2"), over2(func(p *peer2) {
+				first := p.whole()
+				p.headers(first, true, ":status", "200")
+				<-chosen
+				_ = p.fr.WriteGoAway(first, http2.ErrCodeNo, nil)
+				for p.frame() != nil { // until the client has read that, and closes the connection
+				}
+				close(retired)
+			}))
+			w.warm(tr, base)
+			w.ctx = httptrace.WithClientTrace(w.ctx, &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { close(chosen); <-retired }})
 			return tr, w.post(base)
 		}},
 		{name: "http2/reused connection, GOAWAY with an error", want: notSent, seen: 1, promised: true, why: "RFC 9113 section 6.8: not and never processed", run: func(w *world) (http.RoundTripper, *http.Request) {

@@ -68,7 +68,7 @@ type Sending struct {
 // progress is how far the request has got, over all of the transport's attempts.
 type progress struct {
 	connected bool // It was given a connection, so bytes may have been sent.
-	writes    int  // The number of connections on which the transport began to write it.
+	writes    int  // The number of times that the transport began to write it.
 	responded bool // The server has begun to answer.
 }
 
@@ -180,10 +180,11 @@ func (s *Sending) Failed(err error) (unsent bool, _ error) {
 
 	// The request may have been sent even if no header was reported yet, because HTTP/2 can return
 	// from a canceled request while another goroutine is still writing it. The only proof left is
-	// an HTTP/2 server's statement that it didn't process the stream, which covers just one
-	// attempt.
-	isOnlyAttempt := s.progress.writes == 1 && !s.stopped
-	return isOnlyAttempt && !s.progress.responded && notProcessed(err), err
+	// the error of a connection that an HTTP/2 server has retired, which covers just one attempt.
+	if s.progress.writes > 1 || s.stopped || s.progress.responded {
+		return false, err
+	}
+	return isAboveGoAway(err) || (s.progress.writes == 0 && gotNoStream(err)), err
 }
 
 func (s *Sending) onGetConn(string) {
@@ -266,7 +267,11 @@ func (s *Sending) onHeaderField(name string, values []string) {
 		_ = s.conn.Close()
 		s.conn.closed = true
 	}
-	if !s.conn.closed && !s.conn.written {
+
+	// A transport that hedges may get connections for two attempts before it writes either, so the
+	// first header of each counts too.
+	isFirst := isHTTP1 || name == ":authority" || !s.conn.written
+	if isFirst && !s.conn.closed {
 		s.conn.written = true
 		s.progress.writes++
 	}

@@ -56,7 +56,7 @@ type fault struct {
 	want outcome
 	// seen is how many complete request heads the server's ledger holds afterwards.
 	seen int
-	// promised is true if the server saw the headers and refused the stream unprocessed.
+	// promised is true if the server said with a GOAWAY that it didn't process the request.
 	promised bool
 	run      func(w *world) (http.RoundTripper, *http.Request)
 }

@@ -5,52 +5,47 @@ import (
 	"strings"
 )
 
-// These are the error texts of net/http's HTTP/2 client for streams that the server didn't process.
-// RFC 9113 guarantees that for REFUSED_STREAM (section 8.7), and for streams above the
-// last stream ID of a GOAWAY (section 6.8).
+// These are the texts of net/http's errors for a request whose HTTP/2 connection was retired.
 //
-// The texts are compared because the transport flattens the cause if the request has no
-// GetBody. If a Go release changes them, such requests count as possibly sent, which is
-// safe, and this package's tests fail.
+// The texts are compared because the errors aren't exported, and because the transport flattens the
+// cause if the request has no GetBody. If a Go release changes them, such requests count as
+// possibly sent, which is safe, and this package's tests fail.
 const (
-	cannotRetryPrefix = "http2: Transport: cannot retry err ["
-	cannotRetrySuffix = "] after Request.Body was written; define Request.GetBody to avoid this error"
-	goAwayGraceful    = "http2: Transport received Server's graceful shutdown GOAWAY"
+	goAwayGraceful = "http2: Transport received Server's graceful shutdown GOAWAY"
+	goAwayWithBody = "http2: Transport: cannot retry err [" + goAwayGraceful +
+		"] after Request.Body was written; define Request.GetBody to avoid this error"
 	// Used only for stream 1, if the GOAWAY has an error code and a lower last stream ID.
-	goAwayFirst    = "http2: Transport received GOAWAY from server ErrCode:"
-	streamPrefix   = "stream error: stream ID "
-	refusedSuffix  = "; REFUSED_STREAM; received from peer"
-	streamIDDigits = "0123456789"
+	goAwayFirst  = "http2: Transport received GOAWAY from server ErrCode:"
+	cannotRewind = "net/http: cannot rewind body after connection loss"
 )
 
-// notProcessed reports whether err proves that the HTTP/2 server didn't process the stream. It
-// never searches for a substring, because errors can quote a GOAWAY's debug data, which may contain
-// anything.
-func notProcessed(err error) bool {
+// isAboveGoAway reports whether err says that the request's stream is above the last stream ID of a
+// GOAWAY. The server doesn't process such a stream (RFC 9113, section 6.8), even if the transport
+// is still writing it.
+//
+// Section 8.7 promises the same for REFUSED_STREAM, but that proves nothing, because HAProxy also
+// sends it if its backend dies after doing the work.
+func isAboveGoAway(err error) bool {
+	return hasText(err, func(text string) bool {
+		return text == goAwayGraceful || text == goAwayWithBody || strings.HasPrefix(text, goAwayFirst)
+	})
+}
+
+// gotNoStream reports whether err is how net/http gives up if a connection is retired just before
+// it opens the request's stream. That attempt has ended by then, and has closed the body, which
+// keeps net/http from using a new connection. The error only says that the body is gone, so it
+// proves nothing if a header was written.
+func gotNoStream(err error) bool {
+	return hasText(err, func(text string) bool { return text == cannotRewind })
+}
+
+// hasText reports whether the text of an error in err's chain matches. Never search for a
+// substring, because errors can quote a GOAWAY's debug data, which may contain anything.
+func hasText(err error, matches func(string) bool) bool {
 	for ; err != nil; err = errors.Unwrap(err) {
-		text := err.Error()
-		if strings.HasPrefix(text, goAwayFirst) {
-			return true
-		}
-
-		if cause, ok := between(text, cannotRetryPrefix, cannotRetrySuffix); ok {
-			text = cause
-		}
-		if text == goAwayGraceful {
-			return true
-		}
-
-		streamID, ok := between(text, streamPrefix, refusedSuffix)
-		if ok && streamID != "" && strings.Trim(streamID, streamIDDigits) == "" {
+		if matches(err.Error()) {
 			return true
 		}
 	}
 	return false
-}
-
-// between returns what is left of text without prefix and suffix, and reports whether it had both.
-func between(text, prefix, suffix string) (string, bool) {
-	text, hasPrefix := strings.CutPrefix(text, prefix)
-	text, hasSuffix := strings.CutSuffix(text, suffix)
-	return text, hasPrefix && hasSuffix
 }
