@@ -48,6 +48,7 @@ const (
 	Locales  Name = "locales"  // English and Turkish for PostgreSQL, from the system or from ICU
 	MariaDB  Name = "mariadb"  // a MariaDB server
 	Gitea    Name = "gitea"    // the issue tracker, as a real service without idempotency keys
+	HAProxy  Name = "haproxy"  // the gateway
 	Chromium Name = "chromium" // the browser, for pages that are tested in it
 	Promtool Name = "promtool" // Prometheus's checker for alert rules
 	Root     Name = "root"     // the privileges of root, for mounts and power-cut devices
@@ -55,7 +56,7 @@ const (
 	Time     Name = "time"     // more than some seconds; see Long
 )
 
-var all = []Name{Fluss, Flink, Java, PyFluss, Python, Postgres, Locales, MariaDB, Gitea, Chromium, Promtool, Root, Ptrace, Time}
+var all = []Name{Fluss, Flink, Java, PyFluss, Python, Postgres, Locales, MariaDB, Gitea, HAProxy, Chromium, Promtool, Root, Ptrace, Time}
 
 // Feature skips the test if probe returns an error, or fails it if the feature is
 // required. With -short it skips optional features without probing, because a probe may

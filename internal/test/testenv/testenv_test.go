@@ -35,7 +35,7 @@ func TestFeature(t *testing.T) {
 		{"missing", "", missing, "skip: missing fluss: no java in PATH"},
 		{"missing_and_other_required", "flink,root", missing, "skip: missing fluss: no java in PATH"},
 		{"missing_and_required", "flink, fluss", missing, "fail: fluss is required by INTENTLOG_REQUIRE, and is missing: no java in PATH"},
-		{"misspelled_requirement", "flus", nil, `fail: INTENTLOG_REQUIRE names "flus", which is none of ["fluss" "flink" "java" "pyfluss" "python" "postgres" "locales" "mariadb" "gitea" "chromium" "promtool" "root" "ptrace" "time"]`},
+		{"misspelled_requirement", "flus", nil, `fail: INTENTLOG_REQUIRE names "flus", which is none of ["fluss" "flink" "java" "pyfluss" "python" "postgres" "locales" "mariadb" "gitea" "haproxy" "chromium" "promtool" "root" "ptrace" "time"]`},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Setenv(Variable, c.env)
