@@ -2,6 +2,7 @@ package flussstore
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strconv"
 	"time"
@@ -63,17 +64,15 @@ type pausesAnswer struct {
 }
 
 // syncPauses makes sure that the store has read every event of the pauses that was announced before
-// the call, and returns the log's time. It always asks their own bucket, and fails if that does.
+// the call, and returns the log's time. It always asks their own bucket, and fails if that has
+// lost events, or if neither it nor a witness answers.
 func (s *Store) syncPauses(ctx context.Context) (time.Time, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 
 	home := s.bucketOf(ids.Pauses)
 	answers := make(chan pausesAnswer, len(s.buckets))
-	go func() {
-		now, err := s.pauseBarrier(ctx, home)
-		answers <- pausesAnswer{home, now, err}
-	}()
+	go func() { answers <- s.askHomeThenWitnesses(ctx) }()
 	ask := func(witness *bucket) {
 		if witness != home && s.testifies(ctx, witness) {
 			answers <- pausesAnswer{witness, s.now(home), nil}
@@ -97,6 +96,32 @@ func (s *Store) syncPauses(ctx context.Context) (time.Time, error) {
 	answer := <-answers
 	s.lastWitness.Store(answer.from)
 	return answer.now, answer.err
+}
+
+// askHomeThenWitnesses asks the pauses' own bucket. If that fails, as it does at once on a full
+// disk, it asks the witnesses in turn, so that a new process loads no more buckets than it needs.
+func (s *Store) askHomeThenWitnesses(ctx context.Context) pausesAnswer {
+	giveUpAt := time.Now().Add(s.timeout)
+	home := s.bucketOf(ids.Pauses)
+	now, err := s.pauseBarrier(ctx, home)
+	if err == nil || errors.Is(err, store.ErrLogRegressed) {
+		return pausesAnswer{home, now, err}
+	}
+
+	ctx, cancel := context.WithDeadline(ctx, giveUpAt)
+	defer cancel()
+
+	// A bucket that refuses appends can still be read, and a witness is no use to a store that
+	// hasn't read the latest pause.
+	if loss := s.poll(ctx, home); errors.Is(loss, store.ErrLogRegressed) {
+		return pausesAnswer{from: home, err: loss}
+	}
+	for _, b := range s.buckets {
+		if b != home && ctx.Err() == nil && s.follow(ctx, b, 0) == nil && s.testifies(ctx, b) {
+			return pausesAnswer{b, s.now(home), nil}
+		}
+	}
+	return pausesAnswer{from: home, err: err}
 }
 
 // testifies reports whether a bucket proves that the store has read all announced pauses.

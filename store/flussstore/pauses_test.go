@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/intentlog/intentlog"
@@ -19,6 +20,7 @@ import (
 	"github.com/intentlog/intentlog/internal/fluss/record"
 	"github.com/intentlog/intentlog/internal/fluss/wire"
 	"github.com/intentlog/intentlog/internal/ids"
+	"github.com/intentlog/intentlog/internal/storeadmin"
 	"github.com/intentlog/intentlog/internal/test/testenv"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/recovery"
@@ -114,6 +116,108 @@ func TestSendingOutlastsBucketOfPauses(t *testing.T) {
 				require.Error(t, desk.file(t.Context(), another(t, fake), jobIn(away, 22)), "a new process doesn't know the pauses")
 				require.Error(t, pause(t.Context(), st, "bank"))
 				require.EqualValues(t, 21, desk.filed.Load())
+			})
+		})
+	}
+}
+
+// fillDisks returns a hook that makes servers refuse appends, as Fluss 1.0 does on a full disk.
+func fillDisks(addrs ...string) func(flusstest.Request) flusstest.Action {
+	return func(r flusstest.Request) flusstest.Action {
+		if r.API == wire.API_PRODUCE_LOG && slices.Contains(addrs, r.Addr) {
+			return flusstest.Action{Skip: true, Code: wire.Code_DISK_WRITE_LOCKED}
+		}
+		return flusstest.Action{}
+	}
+}
+
+func TestSendingOutlastsFullDiskOfPauses(t *testing.T) {
+	onFake(t, func(t *testing.T, fake *flusstest.Fake, st *flussstore.Store) {
+		var desk helpDesk
+		w := desk.running(t, another(t, fake), "shop")
+		sender := another(t, fake)
+		require.NoError(t, desk.file(t.Context(), sender, jobIn(away, 0)))
+		require.NoError(t, pause(t.Context(), st, "mail"))
+
+		fake.SetHook(fillDisks(fake.Tablet(home)))
+		for n := range 3 {
+			time.Sleep(5 * time.Second)
+			assert.NoError(t, do(t.Context(), w, jobIn(away, 10+n), "file"))
+			assert.NoError(t, desk.file(t.Context(), sender, jobIn(away, 20+n)), "it hasn't read the pause yet")
+			assert.NoError(t, desk.file(t.Context(), another(t, fake), jobIn(away, 30+n)), "a new process")
+		}
+		require.EqualValues(t, 1+9, desk.filed.Load())
+
+		for n, log := range []store.Store{w.Log(), sender, another(t, fake)} {
+			_, err := recovery.Send(t.Context(), log, intent.POST("mail", "/", 1).WithAction(jobIn(away, 40+n), "mail"), desk.target(), nil)
+			requirePaused(t, err)
+		}
+
+		fake.SetHook(fillDisks(fake.Tablet(home), fake.Tablet(away)))
+		time.Sleep(5 * time.Second)
+		require.ErrorContains(t, desk.file(t.Context(), sender, jobIn(away, 50)), "DISK_WRITE_LOCKED")
+		require.EqualValues(t, 1+9, desk.filed.Load())
+	})
+}
+
+// A check of the pauses is a marked Load, or a marked Append of no events.
+func TestBothChecksAskWitnesses(t *testing.T) {
+	for name, disturb := range map[string]func(*flusstest.Fake){
+		"full disk": func(fake *flusstest.Fake) { fake.SetHook(fillDisks(fake.Tablet(home))) },
+		"killed":    func(fake *flusstest.Fake) { fake.Stop(home) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			onFake(t, func(t *testing.T, fake *flusstest.Fake, st *flussstore.Store) {
+				require.NoError(t, pause(t.Context(), st, "bank"))
+				resume(t, st, "bank")
+				disturb(fake)
+
+				check := storeadmin.AsPauseCheck(t.Context())
+				h, err := st.Load(check, ids.Pauses)
+				require.NoError(t, err)
+				require.NotEmpty(t, h.Records)
+				_, err = st.Append(check, ids.Pauses, h.Head, nil, store.Index{})
+				require.NoError(t, err)
+				_, err = st.Append(check, ids.Pauses, store.Head{}, nil, store.Index{})
+				require.ErrorIs(t, err, store.ErrConflict)
+
+				_, err = st.Append(t.Context(), ids.Pauses, h.Head, nil, store.Index{})
+				require.Error(t, err, "only a check may rely on a witness")
+			})
+		})
+	}
+}
+
+// The bucket of the pauses refuses appends, and has a problem that no witness can excuse.
+func TestFullDiskHidesNoPause(t *testing.T) {
+	for name, c := range map[string]struct {
+		disturb func(fake *flusstest.Fake, endBeforePause int64)
+		want    string
+	}{
+		"it can't be read either": {func(fake *flusstest.Fake, _ int64) {
+			fill := fillDisks(fake.Tablet(home))
+			fake.SetHook(func(r flusstest.Request) flusstest.Action {
+				if r.API == wire.API_FETCH_LOG && r.Addr == fake.Tablet(home) {
+					return flusstest.Refuse(wire.Code_UNKNOWN_SERVER_ERROR)
+				}
+				return fill(r)
+			})
+		}, "DISK_WRITE_LOCKED"},
+		"it has lost the pause": {func(fake *flusstest.Fake, end int64) { fake.Truncate(logPath, home, end) }, "DISK_WRITE_LOCKED"},
+		"it was emptied":        {func(fake *flusstest.Fake, _ int64) { fake.Truncate(logPath, home, 0) }, store.ErrLogRegressed.Error()},
+	} {
+		t.Run(name, func(t *testing.T) {
+			onFake(t, func(t *testing.T, fake *flusstest.Fake, st *flussstore.Store) {
+				var desk helpDesk
+				require.NoError(t, desk.file(t.Context(), st, jobIn(away, 0)))
+				end := fake.End(logPath, home)
+				require.NoError(t, pause(t.Context(), another(t, fake), "bank"))
+
+				fake.SetHook(fillDisks(fake.Tablet(home)))
+				c.disturb(fake, end)
+				require.ErrorContains(t, desk.file(t.Context(), st, jobIn(away, 1)), c.want)
+				require.Error(t, desk.file(t.Context(), another(t, fake), jobIn(away, 2)))
+				require.EqualValues(t, 1, desk.filed.Load())
 			})
 		})
 	}
