@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io/fs"
 	"time"
 
@@ -38,7 +39,7 @@ so if it replaces a log that was lost, redelivered requests are sent again.`,
 
 			log, err := t.log.openFluss(ctx, opts)
 			if errors.Is(err, fs.ErrExist) { // The store's advice is for a program.
-				return errors.New("the log already exists, and has all of its side tables; if its creation was interrupted, finish it with intentctl restored --yes")
+				return explainExistingLog(ctx, t)
 			}
 			if err != nil {
 				return err
@@ -54,4 +55,15 @@ so if it replaces a log that was lost, redelivered requests are sent again.`,
 	cmd.Flags().BoolVar(&opts.Lake, "lake", false, "let the cluster copy the log to its lakehouse; needs a single bucket")
 	cmd.Flags().BoolVar(&readRemote, "read-remote", false, "let the servers keep old segments only in remote storage, as ?remote=DIR in the address does; every program must then be able to read that storage")
 	return cmd
+}
+
+// explainExistingLog returns the error for a log that create has found. It advises intentctl
+// restored only if that command could open the log.
+func explainExistingLog(ctx context.Context, t *tool) error {
+	const exists = "the log already exists, and has all of its side tables"
+	log, err := t.log.openFluss(ctx, flussstore.Options{})
+	if err != nil {
+		return fmt.Errorf("%s, but can't be opened: %w", exists, err)
+	}
+	return errors.Join(errors.New(exists+"; if its creation was interrupted, finish it with intentctl restored --yes"), log.Close())
 }

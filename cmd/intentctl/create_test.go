@@ -3,8 +3,10 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/intentlog/intentlog"
@@ -120,4 +122,50 @@ func TestRestoredOnFluss(t *testing.T) {
 	require.Equal(t, 1, filed)
 	require.NoError(t, send(open(), "order-2"))
 	runAt(t, address, exitOK, "list")
+}
+
+// Nothing has run for longer than the TTL, which has removed the first events and all checkpoints.
+func TestLogWhoseCheckpointsHaveExpired(t *testing.T) {
+	fake, address := newFakeFluss(t)
+	runAt(t, address, exitOK, "create", "--retention", "1d")
+
+	filed := 0
+	desk := intentlog.Target{Send: func(context.Context, receipt.Request) (*receipt.Receipt, error) {
+		filed++
+		return nil, nil
+	}}
+	send := func(order string) error {
+		st, err := flussstore.Open(t.Context(), fake.Bootstrap(), nil)
+		if err != nil {
+			return err
+		}
+		_, err = recovery.Send(t.Context(), st, intent.POST("desk", "/", 1).WithAction(order, "file"), desk, nil)
+		return errors.Join(err, st.Close())
+	}
+	require.NoError(t, send("order-1"))
+
+	sideTable := func(purpose string) fluss.Path {
+		return fluss.Path{Database: defaultLogPath.Database, Table: fmt.Sprintf("job_events_%d_%s", fake.TableID(defaultLogPath), purpose)}
+	}
+	for _, table := range []fluss.Path{defaultLogPath, sideTable("checkpoints")} {
+		fake.Trim(table, 0, fake.End(table, 0))
+	}
+
+	require.ErrorIs(t, send("order-1"), store.ErrCorrupt)
+	for _, args := range [][]string{{"restored"}, {"restored", "--yes"}, {"create"}, {"list"}, {"verify"}} {
+		out := runAt(t, address, exitFailure, args...)
+		assert.Contains(t, out, `the log can't be repaired`, args)
+		assert.Contains(t, out, `"Dropping a table"`, args)
+		assert.NotContains(t, out, "until this command has succeeded", args)
+		assert.NotContains(t, out, "restored --yes", args)
+	}
+	require.Equal(t, 1, filed)
+
+	admin := flusstest.NewAdmin(t, fluss.Options{Bootstrap: []string{fake.Bootstrap()}})
+	for _, table := range []fluss.Path{sideTable("checkpoints"), sideTable("ended"), sideTable("heartbeats"), defaultLogPath} {
+		require.NoError(t, admin.DropTable(t.Context(), table))
+	}
+	runAt(t, address, exitOK, "create", "--retention", "1d")
+	require.NoError(t, send("order-2"))
+	require.Equal(t, 2, filed)
 }

@@ -40,10 +40,10 @@ of that event, which on Fluss is that of the bucket that ends first.
 		Example: "  intentctl restored\n  intentctl restored --yes",
 		RunE: t.run(func(ctx context.Context, _ []string) error {
 			err := t.withLog(ctx, restoreIf(yes), func(log store.WorkerStore) error { return holdRestored(ctx, t, log, yes) })
-			if err != nil {
-				return fmt.Errorf("%w\ndon't start a worker or a recovery loop until this command has succeeded", err)
+			if err == nil || errors.Is(err, storeadmin.ErrBeyondRepair) {
+				return err
 			}
-			return nil
+			return fmt.Errorf("%w\ndon't start a worker or a recovery loop until this command has succeeded", err)
 		}),
 	}
 	registerYes(cmd, &yes)

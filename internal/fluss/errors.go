@@ -21,6 +21,8 @@ var (
 	// an empty entry in ZooKeeper and then fills it, and a slow coordinator ignores an entry
 	// that is already full.
 	ErrNoLeader = errors.New("table has no leader: restart the coordinator")
+	// ErrNoLeaderKnown reports that a bucket has no leader at the moment, as during a failover.
+	ErrNoLeaderKnown = fmt.Errorf("%w: no leader is known", errNoResponse)
 	// ErrExpired reports that the table's TTL has removed an offset.
 	ErrExpired = errors.New("offset has expired")
 	// ErrRegressed reports that a bucket has lost its last records.

@@ -224,7 +224,7 @@ func (t *Table) End(ctx context.Context, bucket int) (end int64, err error) {
 func (t *Table) Ping(ctx context.Context, bucket int) error {
 	r := t.routes.Load()
 	if r == nil || r.leaders[bucket] == "" { // connect would also switch to another server for metadata.
-		return errNoLeaderKnown
+		return ErrNoLeaderKnown
 	}
 	cn, err := t.connect(ctx, r.leaders[bucket])
 	if err != nil {

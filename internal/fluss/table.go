@@ -102,13 +102,11 @@ func (t *Table) onLeader(ctx context.Context, what string, bucket int, attempt f
 	return nil
 }
 
-var errNoLeaderKnown = fmt.Errorf("%w: no leader is known", errNoResponse)
-
 // connect connects to a leader, whose address is empty if there is none.
 func (t *Table) connect(ctx context.Context, addr string) (*conn, error) {
 	if addr == "" {
 		t.client.preferNext()
-		return nil, errNoLeaderKnown
+		return nil, ErrNoLeaderKnown
 	}
 	cn, err := t.client.connect(ctx, addr)
 	if err == nil && !cn.isTablet {

@@ -16,6 +16,7 @@ import (
 	"github.com/intentlog/intentlog/internal/fluss"
 	"github.com/intentlog/intentlog/internal/fluss/record"
 	"github.com/intentlog/intentlog/internal/ids"
+	"github.com/intentlog/intentlog/internal/storeadmin"
 	"github.com/intentlog/intentlog/store"
 )
 
@@ -299,7 +300,10 @@ func (s *Store) restore(ctx context.Context, b *bucket) error {
 		case start > b.next && unread != nil:
 			return fmt.Errorf("bucket %d begins at offset %d, and its checkpoint can't be read: %w", b.id, start, unread)
 		case start > b.next:
-			return fmt.Errorf("%w: bucket %d begins at offset %d, and no checkpoint covers the events before that; see \"Deleting jobs\" in docs/fluss.md", store.ErrCorrupt, b.id, start)
+			// A worker that has been running all along still has the open jobs in memory.
+			return fmt.Errorf("%w: bucket %d begins at offset %d, and no checkpoint covers the events before that; "+
+				"unless a worker is still running and writes one, %w, so drop it and create a new one; first %s",
+				store.ErrCorrupt, b.id, start, storeadmin.ErrBeyondRepair, seeDropping)
 		case unread != nil:
 			s.logger.WarnContext(ctx, "could not read checkpoints; reading the whole bucket instead", "bucket", b.id, "error", unread)
 		}

@@ -25,6 +25,10 @@ func heartbeatsDescriptor(log *fluss.TableInfo) fluss.Descriptor {
 	}, "incarnation", 1, replicasOf(log), "which workers are alive")
 }
 
+// repairHeartbeats is the advice for a table of heartbeats without a leader. A worker that is
+// missing from the new table counts as ended, so others would take over its requests in flight.
+const repairHeartbeats = "stop all workers, and drop only this table, which holds no events"
+
 // heartbeatTTL is the age at which a heartbeat is deleted.
 const heartbeatTTL = 7 * 24 * time.Hour
 

@@ -24,6 +24,13 @@ const (
 	jobsTableName   = "jobs"
 )
 
+// The advice for one of those tables if it has no leader. Nothing is sent on the strength of their
+// rows.
+const (
+	repairSQLTable   = "drop only this table, and refill it with intentctl reindex"
+	repairProjection = "drop only this table, and import the log into a new one"
+)
+
 // eventsDescriptor defines events_by_id. Its merge engine keeps the first row of each key, so
 // nothing replaces an event.
 func eventsDescriptor(buckets, replicas int) fluss.Descriptor {
@@ -115,8 +122,8 @@ const (
 // doesn't insist on reaching them, so that the log can be used while they are unavailable.
 func openSQLWriter(ctx context.Context, c client, log *fluss.TableInfo, o Options) (*sqlWriter, error) {
 	w := &sqlWriter{
-		events: &sideTable{client: c, log: log, name: eventsTableName, descriptor: eventsDescriptor(log.Buckets, replicasOf(log))},
-		jobs:   &sideTable{client: c, log: log, name: jobsTableName, descriptor: jobsDescriptor(log.Buckets, replicasOf(log))},
+		events: &sideTable{client: c, log: log, name: eventsTableName, descriptor: eventsDescriptor(log.Buckets, replicasOf(log)), repair: repairSQLTable},
+		jobs:   &sideTable{client: c, log: log, name: jobsTableName, descriptor: jobsDescriptor(log.Buckets, replicasOf(log)), repair: repairSQLTable},
 		logger: o.Logger, wake: make(chan struct{}, 1), inDoubt: map[string]*appendCall{},
 	}
 	if !o.Create {
@@ -270,7 +277,7 @@ func OpenProjection(ctx context.Context, bootstrap string, opts *Options) (*Proj
 	path := fluss.Path{Database: o.Database, Table: eventsTableName}
 	t, err := openTable(ctx, c, path, eventsDescriptor(o.Buckets, o.Replicas), o.Create)
 	if err == nil {
-		err = storeError(t.AwaitLeader(ctx))
+		err = projectionError(t.AwaitLeader(ctx))
 	}
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("open projection %s: %w", path, suggestCreate(err, "set flussstore.Options.Create to create the table")), c.Close())
@@ -284,7 +291,7 @@ func (p *Projection) Get(ctx context.Context, ids []string) (events []store.Even
 	for _, row := range rows {
 		events = append(events, eventOf(row))
 	}
-	return events, storeError(err)
+	return events, projectionError(err)
 }
 
 // Put adds rows, and returns once they are durable. It doesn't change existing rows.
@@ -293,8 +300,10 @@ func (p *Projection) Put(ctx context.Context, events []store.Event) error {
 	for i := range events {
 		rows[i] = rowOf(&events[i])
 	}
-	return storeError(p.table.Put(ctx, rows))
+	return projectionError(p.table.Put(ctx, rows))
 }
+
+func projectionError(err error) error { return explainNoLeader(storeError(err), repairProjection) }
 
 // Close closes the connections.
 func (p *Projection) Close() error { return p.client.Close() }

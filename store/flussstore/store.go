@@ -173,6 +173,7 @@ func (s *Store) attach(ctx context.Context, log table, o Options) (err error) {
 	s.checkpoints = newSideTable(s.client, info, "checkpoints", checkpointsDescriptor(info, s.retention))
 	s.ended = newSideTable(s.client, info, "ended", endedDescriptor(info))
 	s.heartbeats.table = newSideTable(s.client, info, "heartbeats", heartbeatsDescriptor(info))
+	s.heartbeats.table.repair = repairHeartbeats
 	s.adminOffer = storeadmin.NewOffer(storeadmin.Extras{
 		ViewEach: s.viewEach, ViewHead: s.viewHead, Workers: s.listWorkers, Ping: s.ping, KeepsSchedule: s.keepsSchedule, Retention: s.retention,
 		Loss: s.loss, IgnoreLoss: s.ignoreLoss, AcceptLoss: s.acceptLoss, LastSurvivor: s.lastSurvivor,

@@ -231,6 +231,19 @@ func suggestCreate(err error, how string) error {
 	return err
 }
 
+// explainNoLeader adds advice to the error of a table that has no leader. repair says how to
+// replace the table, and is empty for one whose loss could repeat a request.
+//
+// Fluss 1.0 can't restore a table with a primary key whose snapshot is ahead of its changelog, as
+// after the servers have lost their disks, or have all died just after a snapshot. The table then
+// never gets a leader, although the log may be whole. Nothing tells that from a failover.
+func explainNoLeader(err error, repair string) error {
+	if repair == "" || !errors.Is(err, fluss.ErrNoLeaderKnown) {
+		return err
+	}
+	return fmt.Errorf(`%w; if that lasts while all tablet servers are running, %s; see "A table without a leader" in docs/fluss.md`, err, repair)
+}
+
 func formatColumns(s record.Schema) string {
 	list := make([]string, len(s))
 	for i, c := range s {
@@ -320,6 +333,7 @@ type sideTable struct {
 	log        *fluss.TableInfo
 	name       string
 	descriptor fluss.Descriptor
+	repair     string // see explainNoLeader
 
 	opened atomic.Pointer[table]
 }
@@ -358,7 +372,7 @@ func (s *sideTable) use(ctx context.Context, create bool, fn func(table) error) 
 		// log that is essential, but data from a side table is verified when it is used, so it is
 		// safe to retry with a new handle.
 		if !isAny(err, fluss.ErrRegressed, fluss.ErrDropped, fluss.ErrRemote) {
-			return storeError(err)
+			return explainNoLeader(storeError(err), s.repair)
 		}
 		s.opened.Store(nil)
 		if retried {
@@ -382,7 +396,7 @@ func (s *sideTable) open(ctx context.Context, create bool) (table, error) {
 		return nil, unfit(info, "bucket.num", strconv.Itoa(info.Buckets), strconv.Itoa(s.descriptor.Buckets))
 	}
 	if err := t.AwaitLeader(ctx); err != nil {
-		return nil, storeError(err)
+		return nil, explainNoLeader(storeError(err), s.repair)
 	}
 	s.opened.CompareAndSwap(nil, &t)
 	return t, nil
