@@ -68,9 +68,9 @@ func TestLateUnsentAppend(t *testing.T) {
 		effects := 0
 		over := make(chan struct{})
 		defer close(over)
-		log := memstore.New(&memstore.Options{Fault: func(op, _ string, events []store.Event) (before, after error) {
+		log := memstore.New(&memstore.Options{Fault: func(op, job string, events []store.Event) (before, after error) {
 			switch {
-			case late || op != "Append":
+			case late || op != "Append" || job != "order-1":
 			case len(events) == 0: // the check before the retry: the call must ask the service again
 				lookupFails = true
 				return errReset, nil
