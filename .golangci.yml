@@ -194,6 +194,9 @@ linters:
             - github.com/intentlog/intentlog/internal/ids
             - github.com/intentlog/intentlog/internal/erase
             - github.com/intentlog/intentlog/internal/storeadmin # whether a store can erase
+            - github.com/intentlog/intentlog/internal/backoff
+            - github.com/intentlog/intentlog/internal/faillog
+            - github.com/intentlog/intentlog/internal/protect
             - github.com/intentlog/intentlog/internal/ready
             - github.com/intentlog/intentlog/internal/safelog
             - golang.org/x/sync

@@ -36,37 +36,23 @@
 //
 // # Recovering
 //
-// Nothing in this package runs in the background, and nothing retries by itself. Call [Recover] at
-// startup, and then periodically, such as once a minute. It reads the log, asks the service through
-// your [ReceiptLookup], and returns a [Decision] for each job that has an open action and wasn't
-// claimed recently. The main kinds are [Retry], [Reconcile] (record the receipt that the lookup
-// found) and [HoldUnknown] (send nothing). Apply every decision, whatever its kind: if the lookup
-// finds a declined request, for example, the decision is [Rejected].
+// A repeated Send never sends the request again, so call [Run], in a goroutine that lasts as long as
+// your program. Once a minute it recovers the open actions, passes each safe retry to your function,
+// and logs what needs a person. A cron job calls [RunOnce] instead.
 //
-//	decisions, err := recovery.Recover(ctx, log, lookup, &recovery.Options{
+//	err := recovery.Run(ctx, log, lookup, &recovery.Options{
 //		Targets: intentlog.Targets{"payments": payments},
+//		Retry: func(ctx context.Context, claim *recovery.Claim) error {
+//			_, err := claim.Send(ctx) // the same way as the first request
+//			return err
+//		},
 //	})
-//	if err != nil {
-//		return err
-//	}
-//	for _, d := range decisions {
-//		claim, err := d.Apply(ctx)
-//		if claim != nil {
-//			_, err = claim.Send(context.WithoutCancel(ctx))
-//		}
-//		slog.Info("recovery", "decision", d, "error", err) // Nil means that the action took effect.
 //
-//		switch held, ok := errors.AsType[*intentlog.HeldError](err); {
-//		case ok && !held.AutoResolves && claim == nil:
-//			slog.Error("needs manual review", "hold", held.Hold)
-//		case ok && time.Since(held.Recorded) > time.Hour: // This must exceed the contract's SettlesWithin.
-//			slog.Error("stalled", "error", err) // Fix the cause, and leave the request to recovery.
-//		}
-//	}
-//
-// If you call several services, run a loop for each, with only that service in [Options.Targets].
-// In a shared loop, retries that hang delay those of every other service, which may expire
-// meanwhile. Each loop should skip the decisions whose Intent.Target belongs to another.
+// Each pass of Run decides as [Recover] does, which you can also call yourself. It reads the log,
+// asks the service through your [ReceiptLookup], and returns a [Decision] for each job that has an
+// open action and wasn't claimed recently. The main kinds are [Retry], [Reconcile] (record the
+// receipt that the lookup found) and [HoldUnknown] (send nothing). Apply every decision, whatever
+// its kind: if the lookup finds a declined request, for example, the decision is [Rejected].
 //
 // If the contract allows no retry, each request that is sent during an outage can need manual
 // review. If it allows one, the retries fill the log. So set the target's Ready, for example to an
@@ -89,9 +75,9 @@
 //   - [intentlog.PendingError]: the service has accepted the request, and the result comes later.
 //     Recover polls for it, or you can pass it to [Report].
 //   - [intentlog.HeldError]: the action is on hold, and Recover will check it again. If Apply
-//     returns one whose AutoResolves is false, alert an operator, who checks with the service and
-//     records the answer with [Resolve] or the command intentctl. A later lookup may still resolve
-//     the hold first.
+//     returns one whose AutoResolves is false, Run alerts an operator, who checks with the service
+//     and records the answer with [Resolve] or the command intentctl. A later lookup may still
+//     resolve the hold first.
 //
 // [intentlog.IsPermanent] reports whether trying again is pointless.
 //

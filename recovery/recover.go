@@ -5,20 +5,17 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/internal/decide"
-	"github.com/intentlog/intentlog/internal/duration"
 	"github.com/intentlog/intentlog/internal/engine"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/ids"
-	"github.com/intentlog/intentlog/internal/ready"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
 )
@@ -31,89 +28,13 @@ import (
 //	func(ctx context.Context, r receipt.Request) (*receipt.Receipt, error)
 type ReceiptLookup = receipt.Lookup
 
-// Options configures [Send], [Record] and [Recover]. A nil *Options and zero fields select the
-// defaults.
-type Options struct {
-	// Lease is how long recovery skips a job after this program has claimed it, because the request
-	// may still be in flight. It defaults to the target's Timeout plus 30 seconds, and is shortened
-	// if that leaves time for a safe retry before the idempotency key or the intent expires. The
-	// default is never under a minute. Lease doesn't affect whether a retry is considered safe.
-	//
-	// The target's Timeout doesn't bound a streamed response, or a request that you send with
-	// [Claim.Do] or by yourself, so set Lease for those, wherever you pass Options. It must be at
-	// least a second. Unless it exceeds your longest request plus its Target.Ready, Recover may ask
-	// for a review of a request that is still running. Recover reads no heartbeats, so the same
-	// goes for a Worker's request that outlasts its TakeoverAfter.
-	Lease time.Duration
-
-	// Alone declares that nothing else is using the log right now, neither another process nor
-	// another goroutine. That is typically true at the startup of a single-instance program.
-	// Recover then examines every open job at once, and doesn't back off. Otherwise it skips jobs
-	// whose lease hasn't ended.
-	Alone bool
-
-	// Targets describes each service, under the name that its intents use ("" for intent.New). Only
-	// Recover uses it. Most programs must set it, because a lookup's [receipt.Request.Get] needs
-	// it, and so does a retry with [Claim.Send] or [Claim.Do]. If a contract has changed since an
-	// action was recorded, only the guarantees that both versions declare apply.
-	//
-	// An action whose target isn't listed gets HoldUnknown with [receipt.ReasonUnknownTarget].
-	// Nothing is looked up or recorded for it, because another program may own that target.
-	// Programs or loops that share a log should ignore that reason for each other's targets. Give
-	// each service its own loop, because in a shared one, retries that hang delay those of every
-	// other service.
-	//
-	// If Targets is nil, Recover decides on all actions by the guarantees that were recorded with
-	// them. The rest of a contract isn't in the log, so the lookup must set the receipt's Reference
-	// itself. An action whose contract has a ParseObject, or that was enqueued and never started,
-	// can't be decided that way, and gets HoldUnknown with [receipt.ReasonUnknownTarget].
-	Targets intentlog.Targets
-
-	// LookupTimeout limits each call of a lookup by Recover, including all the pages that it reads.
-	// It defaults to 10 seconds. The target's Timeout also applies to each HTTP request of a
-	// lookup.
-	//
-	// Recover runs eight lookups at once. So for a small server that answers one request at a time,
-	// allow eight times what a lookup takes alone, and more if several processes are recovering.
-	LookupTimeout time.Duration
-}
-
-// check returns an error if a duration is invalid. opts may be nil.
-func (opts *Options) check() error {
-	if opts == nil {
-		return nil
-	}
-	return cmp.Or(duration.Check("Lease", opts.Lease, time.Second), duration.Check("LookupTimeout", opts.LookupTimeout, time.Millisecond))
-}
-
-// service converts a target for the engine. opts may be nil.
-func (opts *Options) service(t intentlog.Target) (*engine.Service, error) {
-	const forReadyAndLog = 30 * time.Second
-
-	svc, err := engine.NewService(t)
-	if err != nil || (opts != nil && opts.Lease != 0) {
-		return svc, err
-	}
-
-	longest := max(t.Timeout, 0)
-	if svc.HTTP != nil {
-		longest = min(longest, svc.HTTP.MaxDuration)
-	}
-	svc.Lease = longest + forReadyAndLog
-	return svc, nil
-}
-
-// engine returns an engine for a program without a heartbeat. opts may be nil.
-func (opts *Options) engine(log store.Store, services func(context.Context, string) (*engine.Service, error)) *engine.Engine {
-	opts = cmp.Or(opts, &Options{})
-	return engine.New(log, engine.Options{Worker: "recovery", Lease: opts.Lease, Alone: opts.Alone, Services: services})
-}
-
 // Recover decides what to do about the unfinished actions in a log. It reads the bounded prefix [0,
 // H), where H is the end of the log when the call begins, and returns a decision for the first open
 // action of each job. Apply the decisions in the order returned. Recover skips recently claimed
 // jobs (see [Options.Lease]), so an empty result doesn't mean that nothing is in doubt. To learn an
 // action's outcome, call [Receipt].
+//
+// Most programs should call [Run] instead, which also applies the decisions, and repeats that.
 //
 // Recover records no events and sends nothing but lookups and health checks, so it is safe to call
 // at any time. On Fluss it still needs write permission. Use [Decision.Apply] to carry out each
@@ -161,36 +82,21 @@ func Recover(ctx context.Context, log store.Store, lookup ReceiptLookup, opts *O
 		return nil, fmt.Errorf("recover: %w", err)
 	}
 
-	found, err := readLog(ctx, log, opts.engine(log, services))
+	found, err := readLog(ctx, log, opts.engine(log, services), func() {})
 	if err != nil {
 		return nil, fmt.Errorf("recover: %w", err)
 	}
 
-	decisions, err := found.decideAll(ctx, opts.LookupTimeout)
+	decisions, err := found.decide(ctx, opts.LookupTimeout)
 	if err != nil {
 		return nil, fmt.Errorf("recover: %w", err)
 	}
-
-	decisions = append(decisions, found.damaged...)
-	slices.SortFunc(decisions, func(a, b Decision) int {
-		return cmp.Or(
-			a.plan.WaitingSince().Compare(b.plan.WaitingSince()),
-			cmp.Compare(a.Intent.Action, b.Intent.Action),
-			cmp.Compare(a.Job, b.Job),
-		)
-	})
-
-	inOrder := make([]*engine.Plan, len(decisions))
-	for i, d := range decisions {
-		inOrder[i] = d.plan
-	}
-	found.engine.SharePostponements(inOrder)
 	return decisions, nil
 }
 
-// readLog finds the actions that need a decision.
-func readLog(ctx context.Context, log store.Store, e *engine.Engine) (*findings, error) {
-	found := &findings{engine: e, begun: time.Now()}
+// readLog finds the actions that need a decision. It calls progress for each job.
+func readLog(ctx context.Context, log store.Store, e *engine.Engine, progress func()) (*findings, error) {
+	found := newFindings(e, progress)
 	scanErr := log.Scan(ctx, false, func(h store.History) error {
 		found.add(h)
 		return nil
@@ -202,7 +108,7 @@ func readLog(ctx context.Context, log store.Store, e *engine.Engine) (*findings,
 
 	// A scan stops at the first damaged job, which must not block the recovery of all the others.
 	// Start over, and load the open jobs one at a time.
-	found = &findings{engine: e, begun: time.Now()}
+	found = newFindings(e, progress)
 	if err := found.loadEach(ctx, log, lister); err != nil {
 		return nil, err
 	}
@@ -213,8 +119,9 @@ func readLog(ctx context.Context, log store.Store, e *engine.Engine) (*findings,
 	return found, nil
 }
 
-// decideAll runs the lookups of the plans concurrently, and returns their decisions.
-func (r *findings) decideAll(ctx context.Context, timeout time.Duration) ([]Decision, error) {
+// decide runs the lookups of the plans concurrently, and returns all decisions in the order in which
+// to apply them.
+func (r *findings) decide(ctx context.Context, timeout time.Duration) ([]Decision, error) {
 	plans := r.plans
 
 	// A rate limit lets only the first lookups through. In a fixed order, those could be the same
@@ -250,23 +157,58 @@ func (r *findings) decideAll(ctx context.Context, timeout time.Duration) ([]Deci
 	for _, p := range plans {
 		decisions = append(decisions, decisionOf(p))
 	}
+	decisions = append(decisions, r.damaged...)
+	slices.SortFunc(decisions, func(a, b Decision) int {
+		return cmp.Or(
+			a.plan.WaitingSince().Compare(b.plan.WaitingSince()),
+			cmp.Compare(a.Intent.Action, b.Intent.Action),
+			cmp.Compare(a.Job, b.Job),
+		)
+	})
+
+	inOrder := make([]*engine.Plan, len(decisions))
+	for i, d := range decisions {
+		inOrder[i] = d.plan
+	}
+	r.engine.SharePostponements(inOrder)
 	return decisions, nil
 }
 
 // findings collects what [Recover] finds in the log.
 type findings struct {
-	engine *engine.Engine
-	begun  time.Time
+	engine   *engine.Engine
+	begun    time.Time
+	progress func()
 
+	jobs    map[string]bool // all that are open, including those that have no plan
 	plans   []*engine.Plan
 	damaged []Decision
+	ahead   time.Duration // of the store's clock, compared with ours
 
 	pauses   history.Pauses // Apply checks again, so they may be out of date.
 	pausesAt time.Time      // by the store's clock
 }
 
+func newFindings(e *engine.Engine, progress func()) *findings {
+	return &findings{engine: e, begun: time.Now(), progress: progress, jobs: map[string]bool{}}
+}
+
+// only returns findings that have some of the plans, and no damaged jobs.
+func (r *findings) only(plans []*engine.Plan) *findings {
+	return &findings{engine: r.engine, plans: plans, ahead: r.ahead, pauses: r.pauses, pausesAt: r.pausesAt}
+}
+
+// now returns about the store's time.
+func (r *findings) now() time.Time { return time.Now().Add(r.ahead) }
+
 // add collects the plans for one job.
 func (r *findings) add(h store.History) {
+	r.progress()
+	if len(r.jobs) == 0 { // A store may give all jobs of a long scan the time at which it began.
+		r.ahead = time.Until(h.Now)
+	}
+	r.jobs[strings.Clone(h.Job)] = true
+
 	plans, err := r.engine.Plans(&h, r.begun)
 	if err != nil {
 		r.addDamaged(h.Job, err)
@@ -281,6 +223,7 @@ func (r *findings) add(h store.History) {
 }
 
 func (r *findings) addDamaged(job string, err error) {
+	r.jobs[strings.Clone(job)] = true
 	message := err.Error()
 	if job == ids.Pauses { // The advice must survive Clip.
 		message = engine.PauseError(decide.Mark(errors.New("nothing is sent, because the pauses can't be read"), err)).Error()
@@ -309,160 +252,3 @@ func (r *findings) loadEach(ctx context.Context, log store.Store, lister engine.
 	}
 	return nil
 }
-
-// services validates the targets, and returns the function that an engine uses to find them.
-func (opts *Options) services(lookup ReceiptLookup) (func(context.Context, string) (*engine.Service, error), error) {
-	if lookup != nil && len(opts.Targets) > 1 {
-		return nil, fmt.Errorf("one lookup can't serve the %d targets in Options.Targets; set the Contract.Lookup of each, and pass a nil lookup", len(opts.Targets))
-	}
-
-	all := map[string]*engine.Service{}
-	for name, t := range opts.Targets {
-		if t.Contract.Lookup == nil {
-			t.Contract.Lookup = lookup
-		} else if lookup != nil {
-			return nil, fmt.Errorf("target %q has its own lookup; set Contract.Lookup to the one that you want, and pass a nil lookup", name)
-		}
-
-		svc, err := opts.service(t)
-		if err := cmp.Or(t.Contract.Check(), err); err != nil {
-			return nil, fmt.Errorf("target %.320q: %w", name, err)
-		}
-		all[name] = svc
-	}
-
-	// Without Targets, only the recorded guarantees are known. They don't say which rejections the
-	// service stores, so none counts as stored unless Contract.Judge has marked it.
-	byLog := &engine.Service{Contract: receipt.Contract{Lookup: lookup}, TrustLog: true}
-	byLog.Contract.HTTP.Stored = func(receipt.Response) bool { return false }
-	return func(_ context.Context, target string) (*engine.Service, error) {
-		if opts.Targets != nil && all[target] == nil {
-			return nil, fmt.Errorf("%w %q: add it to Options.Targets, unless another program recovers it", intentlog.ErrUnknownTarget, target)
-		}
-		return cmp.Or(all[target], byLog), nil
-	}, nil
-}
-
-// Kind says what a [Decision] is. [Retry], [Reconcile] and [HoldUnknown] are the main decisions
-// about an action whose response was lost. The zero Kind is HoldUnknown.
-//
-// If the lookup finds an unfinished or a declined request, the decision is [Pending] or [Rejected].
-// Those only record what is known, as Reconcile does, but still need [Decision.Apply]. They are
-// separate kinds so that they can't be mistaken for a success.
-type Kind uint8
-
-// The constants are declared one by one, because go doc lists only the first of a group. Their
-// values are those of decide.Verb.
-
-// HoldUnknown means that nothing may be sent now. Usually the outcome is unknown and a retry isn't
-// safe, but the service may also have asked you to wait.
-const HoldUnknown Kind = 0
-
-// Retry means that the recorded request may be sent with the same key, because that is safe or an
-// operator has asked for it.
-const Retry Kind = 1
-
-// Reconcile means that the request took effect. Record its receipt.
-const Reconcile Kind = 2
-
-// Pending means that the service has accepted the request, and that the result comes later.
-const Pending Kind = 3
-
-// Rejected means that the action has failed or expired, and will never take effect.
-const Rejected Kind = 4
-
-// String returns the name of the constant, such as "Retry".
-func (k Kind) String() string {
-	if k > Rejected {
-		return fmt.Sprintf("Kind(%d)", uint8(k))
-	}
-	return decide.Verb(k).String()
-}
-
-// MarshalText encodes the kind as its name.
-func (k Kind) MarshalText() ([]byte, error) { return []byte(k.String()), nil }
-
-// UnmarshalText decodes the name that MarshalText returns.
-func (k *Kind) UnmarshalText(text []byte) error {
-	for _, kind := range []Kind{HoldUnknown, Retry, Reconcile, Pending, Rejected} {
-		if kind.String() == string(text) {
-			*k = kind
-			return nil
-		}
-	}
-	return fmt.Errorf("unknown kind of decision %.320q", text)
-}
-
-// A Decision is what [Recover] has decided about one action. Nothing changes until you call
-// [Decision.Apply].
-type Decision struct {
-	// Request is the action's recorded request. For a damaged job it has only Job and
-	// MayHaveArrived, and for a pause only Job and Recorded.
-	receipt.Request
-
-	// Kind says what to do.
-	Kind Kind `json:"kind"`
-
-	// Receipt is what the lookup found, for Reconcile and Pending. It is nil if the log already
-	// records the action as pending.
-	Receipt *receipt.Receipt `json:"receipt,omitempty"`
-
-	// Reason says why the decision is HoldUnknown or Rejected. Message adds details for a person to
-	// read, in at most 256 bytes. For HoldUnknown and Pending, it also shows a lookup that has
-	// failed or found no record. It may quote the payload.
-	Reason  receipt.Reason `json:"reason,omitempty"`
-	Message string         `json:"message,omitempty"`
-
-	plan *engine.Plan
-}
-
-func decisionOf(p *engine.Plan) Decision {
-	return Decision{Request: p.Request, Kind: Kind(p.Decision), Receipt: p.Receipt, Reason: p.Reason, Message: p.Message, plan: p}
-}
-
-// Apply records the decision in the log, if there is anything to record. For [Retry] it returns a
-// claim, and you must then send the request. Otherwise the error is the action's outcome: nil for
-// [Reconcile], an [intentlog.HeldError] for [HoldUnknown], and so on. A confirmed action stays
-// confirmed despite a hold.
-//
-// Test the claim, not the Kind, to know whether to send. Apply returns an error for a Retry if the
-// idempotency key or the intent has since expired, or if Worker.Call left the request's credentials
-// out of the log, in which case a Worker must send it.
-//
-// If the decision is out of date or already applied, the error matches [store.ErrConflict]; call
-// Recover again. So if two processes recover at once, only one gets a claim. A receipt that the
-// lookup found is recorded even if the job has changed.
-//
-// If ctx ends while a Retry is being recorded, Apply records that the request wasn't sent and
-// returns the context's error. A later Recover offers the request again. But if the log takes more
-// than a few seconds, the request may count as sent.
-func (d Decision) Apply(ctx context.Context) (*Claim, error) {
-	if d.plan == nil {
-		return nil, errors.New("this Decision didn't come from recovery.Recover, so it can't be applied; call Recover again")
-	}
-
-	claim, err := d.plan.Apply(ctx)
-	return claimOf(claim), err
-}
-
-// String returns the action ID, the kind and the reason. It also says if the target's Ready has
-// failed, and describes a pause.
-func (d Decision) String() string {
-	s := fmt.Sprintf("%s: %s", cmp.Or(d.Intent.Action, d.Job), d.Kind)
-	if d.Reason != "" {
-		s += " (" + string(d.Reason) + ")"
-	}
-	if ready.IsFailure(d.Reason, d.Message) {
-		s += ": " + ready.Failed
-	}
-	if d.Reason == receipt.ReasonPaused {
-		s += ": " + d.Message
-	}
-	return s
-}
-
-// LogValue implements [slog.LogValuer]. It returns the same text as String.
-func (d Decision) LogValue() slog.Value { return slog.StringValue(d.String()) }
-
-// GoString implements [fmt.GoStringer], so that %#v omits the payload too.
-func (d Decision) GoString() string { return "recovery.Decision{" + d.String() + "}" }

@@ -31,6 +31,9 @@ type Claim struct {
 	isOwn  bool           // the result comes from Send or Do
 	cause  error          // see Outcome.Cause
 
+	isRecorded bool  // the log has a result
+	outcome    error // of the action, as of the last result that was recorded
+
 	// unclaimed reports that a doubt has followed a result which said that the request had no
 	// effect, and that the doubt isn't recorded yet.
 	unclaimed bool
@@ -276,7 +279,17 @@ func (c *Claim) record(ctx context.Context) (Outcome, error) {
 	c.unclaimed = false
 	out := c.s.outcome()
 	out.Cause = c.cause
+	c.isRecorded = true
+	c.outcome = out.Err()
 	return out, nil
+}
+
+// Result reports whether Send, Do or Finish has recorded a result, and returns the outcome that it
+// did. It waits for one of those that is running.
+func (c *Claim) Result() (isRecorded bool, outcome error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.isRecorded, c.outcome
 }
 
 // recordResult appends the request's result, or fails once ctx has ended.

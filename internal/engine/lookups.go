@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"sync"
 	"time"
 
@@ -38,14 +39,15 @@ func NewLookups(timeout time.Duration) *Lookups {
 	return &Lookups{timeout: cmp.Or(timeout, maxLookup), unanswered: map[string]streak{}}
 }
 
-// ask looks up an open action, unless the target has stopped answering.
-func (l *Lookups) ask(ctx context.Context, s *resolver, a *history.Action) {
+// ask looks up an open action, unless the target has stopped answering. It returns the plan's
+// LookupFailure.
+func (l *Lookups) ask(ctx context.Context, s *resolver, a *history.Action) (failure string) {
 	// An operator's resend goes out even if the lookup fails, so this is the last chance to find
 	// the effect.
 	if unanswered := l.streakOf(s.req.Target); unanswered.count >= maxUnanswered && !s.facts(a).Allowed() {
 		s.lookup = unanswered.skip(a)
 		s.askedAt = s.journal.clock.earliest()
-		return
+		return errNotAsked.Error()
 	}
 
 	ranOut := s.lookUp(ctx, a, l.timeout, "Options.LookupTimeout")
@@ -53,6 +55,16 @@ func (l *Lookups) ask(ctx context.Context, s *resolver, a *history.Action) {
 
 	// A shorter pause may well be over before the next lookup.
 	l.note(s.req.Target, s.lookup.Reason, s.lookup.Failed() && (timedOut || s.lookup.RetryAfter > time.Second))
+
+	switch status := s.lookup.Response.StatusCode; {
+	case !s.lookup.Failed():
+		return ""
+	case timedOut:
+		return "timed out"
+	case status != 0:
+		return fmt.Sprintf("%s, status %d", string(s.lookup.Reason), status)
+	}
+	return string(s.lookup.Reason)
 }
 
 // skip returns the result of a lookup that isn't made. It counts as throttled, which leaves a hold

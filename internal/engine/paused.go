@@ -160,3 +160,15 @@ func HoldPaused(plans []*Plan, lasting history.Pauses, now time.Time) []*Plan {
 	}
 	return plans
 }
+
+// WasPaused reports whether a pause covers a target, or has done so within the given time. It
+// reports false if the pauses can't be read.
+func (e *Engine) WasPaused(ctx context.Context, target string, within time.Duration) bool {
+	r, err := e.readPauses(ctx)
+	if err != nil {
+		return false
+	}
+
+	since := r.clock.earliest().Add(-within)
+	return slices.ContainsFunc(r.all, func(p history.Pause) bool { return (p.End.IsZero() || p.End.After(since)) && p.Covers(target) })
+}

@@ -23,6 +23,12 @@ import (
 type Plan struct {
 	Outcome // the expected outcome; its Decision says what Apply will do
 
+	// LookupFailure says how the lookup has failed, in words that can't quote the payload. It is empty
+	// if there was none, or it has answered.
+	LookupFailure string
+	// IsForced reports that the planned request is one that an operator has allowed.
+	IsForced bool
+
 	// s holds the job as it was read and the result of the lookup, for Apply. It is nil for a hold
 	// that has nothing to record, and Decide sets it to nil when it finds that out.
 	s       *resolver
@@ -123,7 +129,7 @@ func (p *Plan) Decide(ctx context.Context, lookups *Lookups) {
 
 	next := decide.Next(s.facts(a))
 	if next.Verb == decide.LookUp {
-		lookups.ask(ctx, s, a)
+		p.LookupFailure = lookups.ask(ctx, s, a)
 		s.lookup = s.lookup.Brief()
 		next = decide.Next(s.facts(a))
 	}
@@ -140,6 +146,7 @@ func (p *Plan) Decide(ctx context.Context, lookups *Lookups) {
 	switch {
 	case next.Verb == decide.Send:
 		p.Message = ""
+		p.IsForced = a.Allowed
 	case next.Verb == decide.Pend && s.lookup.Is(decide.Absent) && !s.lookup.MayBeBlind():
 		p.Message = withSource(history.FromLookup, decide.NoRecord) // The service should know a request that it has accepted.
 	case next.Verb == decide.Hold || next.Verb == decide.Pend: // A pending action has no message of its own, but shows a poll that has failed.

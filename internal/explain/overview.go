@@ -8,6 +8,7 @@ import (
 
 	"github.com/intentlog/intentlog/internal/decide"
 	"github.com/intentlog/intentlog/internal/history"
+	"github.com/intentlog/intentlog/internal/ids"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
 )
@@ -97,7 +98,7 @@ func (o *Overview) Groups(q Query) (groups []*Group) {
 func (o *Overview) Services() (services []string) {
 	for _, g := range o.counts {
 		if g.Target != "" {
-			services = append(services, serviceOf(g.Target))
+			services = append(services, ids.Service(g.Target))
 		}
 	}
 	slices.Sort(services)
@@ -131,7 +132,7 @@ func keyOf(g store.Group) groupKey {
 	if g.State == store.Held { // A job that waits for a retry still has the reason of its last hold.
 		reason = receipt.Reason(g.Reason)
 	}
-	return groupKey{g.State, serviceOf(g.Target), reason, decide.AutoResolves(reason, g.Manual)}
+	return groupKey{g.State, ids.Service(g.Target), reason, decide.AutoResolves(reason, g.Manual)}
 }
 
 // Group is a set of open jobs with the same state, service and reason.
@@ -194,7 +195,7 @@ func (g *Group) describe() (title, next string) {
 // the group, because that query may have selected only some of the service's targets.
 func (g *Group) Query(target string) Query {
 	q := Query{State: g.state.String(), Target: g.service, Reason: string(g.Reason)}
-	if len(target) > len(g.service) && serviceOf(target) == g.service {
+	if len(target) > len(g.service) && ids.Service(target) == g.service {
 		q.Target = target
 	}
 	if g.state == store.Held {

@@ -89,7 +89,7 @@ func (o *Overview) FindTarget(ctx context.Context, log store.WorkerStore, patter
 
 	services := map[string]bool{}
 	for target := range targets {
-		services[serviceOf(target)] = true
+		services[ids.Service(target)] = true
 	}
 	delete(services, "")
 	known := fmt.Sprint(slices.Sorted(maps.Keys(services)))

@@ -13,27 +13,18 @@ import (
 	"github.com/intentlog/intentlog/internal/ids"
 )
 
-// serviceOf returns the part of a target's name before its first separator. Multi-tenant programs
-// use names such as bank/tenant-17, and an outage at the bank affects all of those targets.
-func serviceOf(target string) string {
-	if i := strings.IndexAny(target, ids.Separators); i > 0 {
-		return target[:i]
-	}
-	return target
-}
-
 // ServiceName returns the display name of a target's service, such as Bank for bank/tenant-17.
 func ServiceName(target string) string {
 	if target == "" {
 		return "Service" // a name, so that it fits anywhere in a sentence
 	}
 	first, size := utf8.DecodeRuneInString(target)
-	return Plain(string(unicode.ToUpper(first)) + serviceOf(target)[size:])
+	return Plain(string(unicode.ToUpper(first)) + ids.Service(target)[size:])
 }
 
 // targetName is like [ServiceName], but returns a name with several parts in full.
 func targetName(target string) string {
-	if serviceOf(target) != target {
+	if ids.Service(target) != target {
 		return Plain(target)
 	}
 	return ServiceName(target)

@@ -9,6 +9,15 @@ import (
 // Separators are the characters that divide a target's name into parts.
 const Separators = "/:"
 
+// Service returns the part of a target's name before its first separator. Multi-tenant programs use
+// names such as bank/tenant-17, and an outage at the bank affects all of those targets.
+func Service(target string) string {
+	if i := strings.IndexAny(target, Separators); i > 0 {
+		return target[:i]
+	}
+	return target
+}
+
 // MatchesTarget reports whether a pattern selects a target. A pattern is a target's name or its
 // leading parts, so that bank/tenant-1 doesn't select bank/tenant-10. A trailing * matches any rest.
 func MatchesTarget(pattern, target string) bool {
