@@ -14,7 +14,8 @@ import (
 
 // This file decides what a loop tells people, and keeps it from saying the same on every pass.
 
-// stalledAfter is how long a hold may take to resolve by itself, also after a pause.
+// stalledAfter is how long a hold may take to resolve by itself, also after a pause or an operator's
+// retry.
 const stalledAfter = time.Hour
 
 // stallsAfter returns the age from which a request counts as stalled. One that is lost has to wait
@@ -89,7 +90,6 @@ func (l *loop) announce(ctx context.Context, d Decision, outcome error, wasSent 
 	case history.IsContradiction(held.Reason) && held.ID != d.plan.HoldID: // The next pass finds it under its own ID.
 	case !held.AutoResolves && !wasSent:
 		l.review(ctx, d, held.Hold)
-	case !held.AutoResolves && d.plan.IsForced: // The next pass looks it up, and then asks the operator again.
 	case l.hasStalled(ctx, d, now) && l.isFirst(d, stalled):
 		l.logger.ErrorContext(ctx, "stalled", "decision", d, "error", describe(outcome), "hint", "fix the cause, and leave the request to recovery")
 		hold := held.Hold
@@ -108,7 +108,8 @@ func (l *loop) review(ctx context.Context, d Decision, hold intentlog.Hold) {
 // hasStalled reports whether an action has been open for too long, and nobody was told of it yet.
 func (l *loop) hasStalled(ctx context.Context, d Decision, now time.Time) bool {
 	target := d.Intent.Target
-	return now.Sub(d.Recorded) > l.targets[target].stallsAfter && !l.hasSeen(d, needsReview) && !l.hasSeen(d, stalled) &&
+	isOld := now.Sub(d.Recorded) > l.targets[target].stallsAfter && now.Sub(d.plan.OperatorRetryAt) > stalledAfter
+	return isOld && !l.hasSeen(d, needsReview) && !l.hasSeen(d, stalled) &&
 		!l.engine.WasPaused(ctx, target, stalledAfter)
 }
 

@@ -49,26 +49,28 @@ func newFailures(logger *slog.Logger) *failures {
 // add notes a failure. action is empty if it concerns none. An error that only says that ctx has
 // ended isn't logged, because a shutdown is routine.
 func (f *failures) add(ctx context.Context, kind failureKind, action string, err error) {
-	isInterruption := ctx.Err() != nil && (errors.Is(err, ctx.Err()) || errors.Is(err, context.Cause(ctx)))
-	if !isInterruption {
-		text := describe(err)
-		if kind == retryFailure { // The user's client may have put a URL into it.
-			text = slog.StringValue(decide.ErrorText(errors.New(text.String()), ""))
-		}
-		f.logs[kind].FailedBadly(ctx, action, "error", text)
-	}
-	if kind == retryFailure {
-		err = fmt.Errorf("retry of %q: %w", action, err)
-	}
-
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if isInterruption {
+	if ctx.Err() != nil && (errors.Is(err, ctx.Err()) || errors.Is(err, context.Cause(ctx))) {
+		f.mu.Lock()
+		defer f.mu.Unlock()
 		f.unfinished = fmt.Errorf("the pass is unfinished: %w", ctx.Err())
 		return
 	}
 
+	text := describe(err)
+	if kind == retryFailure { // The user's client may have put a URL into it.
+		text = slog.StringValue(decide.ErrorText(errors.New(text.String()), ""))
+		err = fmt.Errorf("retry of %q: %w", action, err)
+	}
+	f.logs[kind].FailedBadly(ctx, action, "error", text)
+	f.keep(err)
+}
+
+// keep notes a failure without logging it.
+func (f *failures) keep(err error) {
 	const kept = 10
+	f.mu.Lock()
+	defer f.mu.Unlock()
+
 	f.count++
 	if f.count <= kept {
 		f.first = append(f.first, err)

@@ -86,7 +86,7 @@ type Options struct {
 	//
 	// One whose AutoResolves is true has stalled, so fix its cause, and leave the request to recovery.
 	// That is announced once the request is older than an hour and than twice the contract's
-	// SettlesWithin, but not within an hour of a pause.
+	// SettlesWithin, but not within an hour of a pause or of an operator's retry.
 	//
 	// OnHold is never called concurrently. It gets the news at the end of a pass, at least once an
 	// Interval, and before Run returns. ctx never ends, so give its requests a timeout. If it panics,

@@ -189,11 +189,10 @@ func (l *loop) retry(ctx context.Context, d Decision, claim *Claim) (isNewPanic 
 	}
 
 	switch {
-	case stack != nil:
-		isNewPanic = l.isFirst(d, panicked)
-		if isNewPanic {
-			l.logger.ErrorContext(ctx, "Retry panicked", "action", action, "error", err, "stack", string(stack))
-		}
+	case stack != nil && l.isFirst(d, panicked):
+		l.logger.ErrorContext(ctx, "Retry panicked", "action", action, "error", err, "stack", string(stack))
+		l.failures.keep(fmt.Errorf("retry of %q: %w", action, err))
+		return true
 	case !isOutcome(err):
 	case !isRecorded:
 		err = errors.New("Options.Retry has returned before a result was recorded, so the request counts as sent; " +
@@ -203,7 +202,7 @@ func (l *loop) retry(ctx context.Context, d Decision, claim *Claim) (isNewPanic 
 		return false
 	}
 	l.failures.add(ctx, retryFailure, action, err)
-	return isNewPanic
+	return false
 }
 
 // refusalIn returns why a claim has refused to send what it was given, or nil.

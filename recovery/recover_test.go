@@ -74,7 +74,7 @@ func TestRecover(t *testing.T) {
 		"absent/key_expires_during_lookup": {
 			contract: keys, sent: errReset, lookup: finds(receipt.ErrAbsent, time.Hour), want: "HoldUnknown (key_expired)",
 		},
-		"lookup_fails": {contract: keys, sent: errReset, lookup: finds(errReset, 0), want: "HoldUnknown (transport)"},
+		"lookup_fails": {contract: keys, sent: errReset, lookup: finds(errReset, 0), want: "HoldUnknown (transport); lookup failed: transport"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

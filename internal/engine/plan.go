@@ -26,8 +26,8 @@ type Plan struct {
 	// LookupFailure says how the lookup has failed, in words that can't quote the payload. It is empty
 	// if there was none, or it has answered.
 	LookupFailure string
-	// IsForced reports that the planned request is one that an operator has allowed.
-	IsForced bool
+	// OperatorRetryAt is when an operator last asked for a retry, or the zero time.
+	OperatorRetryAt time.Time
 
 	// s holds the job as it was read and the result of the lookup, for Apply. It is nil for a hold
 	// that has nothing to record, and Decide sets it to nil when it finds that out.
@@ -135,6 +135,9 @@ func (p *Plan) Decide(ctx context.Context, lookups *Lookups) {
 	}
 
 	p.Request = s.request(a)
+	if a.OperatorRetries > 0 {
+		p.OperatorRetryAt = time.UnixMilli(a.OperatorRetryMS)
+	}
 	p.waitsForResume = waitsForResume(next)
 	if next.Verb == decide.Send && p.backOff(a) {
 		return
@@ -146,7 +149,6 @@ func (p *Plan) Decide(ctx context.Context, lookups *Lookups) {
 	switch {
 	case next.Verb == decide.Send:
 		p.Message = ""
-		p.IsForced = a.Allowed
 	case next.Verb == decide.Pend && s.lookup.Is(decide.Absent) && !s.lookup.MayBeBlind():
 		p.Message = withSource(history.FromLookup, decide.NoRecord) // The service should know a request that it has accepted.
 	case next.Verb == decide.Hold || next.Verb == decide.Pend: // A pending action has no message of its own, but shows a poll that has failed.

@@ -66,6 +66,7 @@ type Action struct {
 	AllowedUnderKey bool
 	Forced          int // such decisions while a request may have arrived: each may add an effect
 	OperatorRetries int
+	OperatorRetryMS int64 // when the last of those was recorded
 	SettingRetries  int
 	// LoopRetries counts the holds that package recovery has resolved with a retry, since an
 	// operator last did.

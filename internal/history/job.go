@@ -251,7 +251,7 @@ func (j *Job) Stamp(ms int64) {
 	times := []*int64{&j.FirstMS, &j.LastMS, &j.CallMS}
 	for _, id := range j.unstamped {
 		if a := j.Action(id); a != nil {
-			times = append(times, &a.RequestedMS, &a.FirstSendMS, &a.LastSendMS, &a.HeldMS, &a.ReasonMS, &a.RetriedMS, &a.AcceptedMS, &a.SettledMS)
+			times = append(times, &a.RequestedMS, &a.FirstSendMS, &a.LastSendMS, &a.HeldMS, &a.ReasonMS, &a.RetriedMS, &a.OperatorRetryMS, &a.AcceptedMS, &a.SettledMS)
 		}
 	}
 	for _, at := range times {

@@ -319,6 +319,7 @@ func (a *Action) retry(r *store.Record, by string) error {
 		a.SettingRetries++
 	default:
 		a.OperatorRetries++
+		a.OperatorRetryMS = r.CommitMS
 		a.Stop = nil
 		if a.Hold.LeftSandbox {
 			a.Terms.TestHost = ""
