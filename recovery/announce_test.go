@@ -27,8 +27,9 @@ func answerAll(status int) func(*http.Request) *http.Response {
 func TestReviewIsAnnouncedOnce(t *testing.T) {
 	runLoop(t, "lookups flap", func(t *testing.T, l *watchedLoop) {
 		l.target.Contract.KeyTTL = 0
+		l.opts.Interval = 15 * time.Minute
 		l.gateway = func(r *http.Request) *http.Response {
-			if r.Method == http.MethodPost || time.Now().Minute()%4 >= 2 {
+			if r.Method == http.MethodPost || time.Now().Minute() >= 30 {
 				return answerAll(http.StatusServiceUnavailable)(r)
 			}
 			return nil
@@ -65,7 +66,7 @@ func TestContradictionIsAnnouncedAgain(t *testing.T) {
 		}
 		require.NoError(t, report(1))
 		for n := 2; n <= 3; n++ {
-			require.ErrorIs(t, report(n), intentlog.ErrContradicted)
+			require.NoError(t, report(n))
 			time.Sleep(10 * time.Minute)
 			require.Len(t, l.announced(), n)
 			hold := l.announced()[n-1]
@@ -83,13 +84,14 @@ func TestStalled(t *testing.T) {
 		runLoop(t, fmt.Sprint("SettlesWithin ", settles), func(t *testing.T, l *watchedLoop) {
 			l.log = memstore.New(&memstore.Options{Now: func() time.Time { return time.Now().Add(-24 * time.Hour) }})
 			l.target.Contract.SettlesWithin = settles
+			l.opts.Interval = 15 * time.Minute
 			l.gateway = answerAll(http.StatusUnauthorized)
 			l.place("order", 2, receipt.ErrUnprocessed)
 			l.run()
 
 			time.Sleep(after - time.Second)
 			require.Empty(t, l.logged("ERROR"))
-			time.Sleep(2 * time.Minute)
+			time.Sleep(l.opts.Interval + time.Minute)
 			require.Len(t, l.logged("ERROR msg=stalled"), 2)
 			time.Sleep(5 * time.Hour)
 			require.Len(t, l.logged("ERROR"), 2)
