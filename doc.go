@@ -9,16 +9,16 @@
 //   - After a crash or a lost response, [github.com/intentlog/intentlog/recovery.Recover] reads
 //     that log, asks the service what happened, and decides what to do.
 //
-// To call these parts from your own loop, use package [github.com/intentlog/intentlog/recovery], as
-// the example does. To have them run for you, use a Worker from package
-// [github.com/intentlog/intentlog/worker]. This package defines what the two share: the errors that
-// report an outcome, and the [Target] that describes a service. The [guides] explain how to choose
-// a contract, and how to deploy and operate your program.
+// The example calls these parts, and [github.com/intentlog/intentlog/recovery.Run] keeps recovering
+// for as long as your program runs. For rate limits, SDKs and jobs of several steps, use a Worker
+// from package [github.com/intentlog/intentlog/worker]. This package defines what the two share:
+// the errors that report an outcome, and the [Target] that describes a service. The [guides]
+// explain how to choose a contract, and how to deploy and operate your program.
 //
 // # Decisions
 //
-// Recovery is your loop around Recover, or a Worker's Run. If a request's outcome is unknown, it
-// usually makes one of these decisions:
+// Recovery is done by recovery.Run or a Worker's Run. If a request's outcome is unknown, it usually
+// makes one of these decisions:
 //
 //   - Reconcile: the request took effect, so record its receipt.
 //   - Retry: the [receipt.Contract] makes another request safe, so send the same bytes with the
@@ -26,7 +26,8 @@
 //   - HoldUnknown: the outcome can't be known yet, so send nothing, and check again later.
 //
 // A lookup may also find that the request was declined (Rejected) or is still being processed
-// (Pending). Apply every decision, whatever its kind, because Recover itself records nothing.
+// (Pending). If you call Recover yourself, apply every decision, whatever its kind, because Recover
+// records nothing.
 //
 // The library doesn't deduplicate retries. The service does, by the idempotency key, for as long as
 // its contract says.

@@ -43,15 +43,16 @@ func Example() {
 		fmt.Println("held:", held.Reason)
 	}
 
-	// Recover decides what to do. Call it at startup, and then about once a minute.
+	// Recover decides what to do. In a program, recovery.Run does the following once a minute.
 	targets := intentlog.Targets{"payments": payments}
+	// lookup is your ReceiptLookup. It returns a receipt, receipt.ErrAbsent, or why it can't tell.
 	decisions, err := recovery.Recover(ctx, log, lookup, &recovery.Options{Targets: targets})
 	if err != nil {
 		panic(err)
 	}
 	for _, d := range decisions {
-		claim, err := d.Apply(ctx)
-		if claim != nil { // The decision is Retry.
+		claim, err := d.Apply(ctx) // Reconcile records the receipt, and HoldUnknown the hold.
+		if claim != nil {          // Retry returns the permission to send once more.
 			_, err = claim.Send(context.WithoutCancel(ctx))
 		}
 		fmt.Println(d, err) // Nil means that the card was charged.

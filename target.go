@@ -18,8 +18,8 @@ import (
 // host.
 type Targets map[string]Target
 
-// Target describes one service. Pass the same value to recovery.Send and recovery.Recover, or give
-// it to a Worker. Only a Worker uses the last six fields.
+// Target describes one service. Pass the same value to recovery.Send and recovery.Run, or give it
+// to a Worker. Only a Worker uses the last six fields.
 type Target struct {
 	// Contract declares what the service guarantees. With the zero Contract, it is never considered
 	// safe to retry a request that may have arrived, but a 2xx still counts as a success unless it
@@ -80,8 +80,7 @@ type Target struct {
 	// requests in Worker.Call. Claim.Do uses the timeouts of your client and request instead.
 	//
 	// With package recovery, raise Options.Lease if a request can take longer than Timeout, as a
-	// streamed one can. Otherwise your recovery loop may ask for a review of a request that is
-	// still running.
+	// streamed one can. Otherwise recovery may ask for a review of a request that is still running.
 	//
 	// A Worker gives a whole lookup 10 seconds, or up to Timeout if you set a longer one. Lookups
 	// that hang then delay Worker.Do and the target's other retries.
@@ -168,7 +167,7 @@ type Target struct {
 // the request itself ends with ErrInFlight.
 //
 // Only a Worker that has the target applies it, so keep a target until its actions have ended.
-// recovery.Recover ignores it.
+// Package recovery ignores it.
 type InDoubt uint8
 
 // AtLeastOnce resends a request that got a 5xx or no response, up to ten times, if the contract

@@ -1,6 +1,7 @@
 package recovery_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -269,16 +270,17 @@ func TestGuideKeyInPath(t *testing.T) {
 	}
 }
 
-// A loop sends one retry at a time, so 200 that hang for 30 seconds each keep it busy for 100
-// minutes.
-func TestGuideLoopForEachTarget(t *testing.T) {
+// A service gets one retry at a time, so 200 that hang for 30 seconds each keep it busy for 100
+// minutes. Only a target on the same host has to wait.
+func TestGuideHangingService(t *testing.T) {
 	for name, c := range map[string]struct {
-		loops [][]string // the targets of each loop; none for a Worker
-		want  string
+		mailBase   string // empty for that of the payments
+		usesWorker bool
+		want       string
 	}{
-		"one loop":  {[][]string{{"payments", "mail"}}, "no effect: expired"},
-		"two loops": {[][]string{{"payments"}, {"mail"}}, "confirmed"},
-		"Worker":    {nil, "confirmed"},
+		"same host":    {"", false, "no effect: expired"},
+		"another host": {"https://mail.example", false, "confirmed"},
+		"Worker":       {"", true, "confirmed"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -290,7 +292,9 @@ func TestGuideLoopForEachTarget(t *testing.T) {
 					}
 					return nil
 				}
-				all := intentlog.Targets{"payments": s.target, "mail": s.target}
+				mail := s.target
+				mail.Base = cmp.Or(c.mailBase, mail.Base)
+				all := intentlog.Targets{"payments": s.target, "mail": mail}
 
 				s.place("order", 200, io.ErrUnexpectedEOF)
 				email := intent.POST("mail", "/emails", []byte("hello")).WithAction("welcome", "email")
@@ -298,21 +302,20 @@ func TestGuideLoopForEachTarget(t *testing.T) {
 				_ = record(t, s.log, email, s.target.Contract).Finish(t.Context(), nil, receipt.ErrUnprocessed)
 
 				ctx, stop := context.WithCancel(t.Context())
-				var loops sync.WaitGroup
-				defer loops.Wait()
+				var loop sync.WaitGroup
+				defer loop.Wait()
 				defer stop()
-				for _, names := range c.loops {
-					targets := intentlog.Targets{}
-					for _, name := range names {
-						targets[name] = all[name]
-					}
-					loops.Go(func() { s.recoverTargets(ctx, targets) })
-				}
-				if c.loops == nil {
+				if c.usesWorker {
 					w, err := worker.Open(ctx, s.log, &worker.Options{Targets: all})
 					require.NoError(t, err)
 					defer w.Close()
-					loops.Go(func() { _ = w.Run(ctx) })
+					loop.Go(func() { _ = w.Run(ctx) })
+				} else {
+					retry := func(ctx context.Context, claim *recovery.Claim) error {
+						_, err := claim.Send(ctx)
+						return err
+					}
+					loop.Go(func() { _ = recovery.Run(ctx, s.log, nil, &recovery.Options{Targets: all, Retry: retry}) })
 				}
 
 				outcome := "held"
@@ -324,23 +327,6 @@ func TestGuideLoopForEachTarget(t *testing.T) {
 				require.Equal(t, c.want, outcome)
 			})
 		})
-	}
-}
-
-// recoverTargets runs a recovery loop for some of the log's targets, until ctx ends.
-func (s *shop) recoverTargets(ctx context.Context, targets intentlog.Targets) {
-	for ctx.Err() == nil {
-		decisions, _ := recovery.Recover(ctx, s.log, nil, &recovery.Options{Targets: targets})
-		for _, d := range decisions {
-			if _, isOurs := targets[d.Intent.Target]; !isOurs {
-				assert.Equal(s.t, receipt.ReasonUnknownTarget, d.Reason)
-				continue
-			}
-			if claim, _ := d.Apply(ctx); claim != nil {
-				_, _ = claim.Send(ctx)
-			}
-		}
-		time.Sleep(time.Minute)
 	}
 }
 

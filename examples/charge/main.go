@@ -81,7 +81,7 @@ func main() {
 	defer log.Close()
 
 	slog.Info("charge", "error", chargeOrder(ctx, log, "order-1729"))
-	keepRecovering(ctx, log) // Nothing else retries. In a server, run it in a goroutine, and wait for that at shutdown.
+	_ = keepRecovering(ctx, log) // In a server, run it in a goroutine, and wait for that at shutdown.
 }
 
 func chargeOrder(ctx context.Context, log store.Store, order string) error {
@@ -90,39 +90,15 @@ func chargeOrder(ctx context.Context, log store.Store, order string) error {
 	return err
 }
 
-func keepRecovering(ctx context.Context, log store.Store) {
-	for ctx.Err() == nil {
-		if err := recoverOnce(ctx, log); err != nil && ctx.Err() == nil {
-			slog.Error("recovery failed", "error", err)
-		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(time.Minute):
-		}
-	}
-}
-
-func recoverOnce(ctx context.Context, log store.Store) error {
-	opts := &recovery.Options{Targets: intentlog.Targets{"payments": payments}}
-	decisions, err := recovery.Recover(ctx, log, lookup, opts)
-	if err != nil {
-		return err
-	}
-
-	for _, d := range decisions {
-		claim, err := d.Apply(ctx) // For Reconcile, this records the receipt, and err is nil.
-		if claim != nil {          // Retry, with the same key and the same bytes
-			_, err = claim.Send(context.WithoutCancel(ctx))
-		}
-		slog.Info("recovery", "decision", d, "error", err)
-
-		held, ok := errors.AsType[*intentlog.HeldError](err) // HoldUnknown, or a retry that failed
-		switch {
-		case ok && !held.AutoResolves && claim == nil: // After a retry, the next lookup may still settle it.
-			slog.Error("needs manual review", "hold", held.Hold)
-		case ok && time.Since(held.Recorded) > time.Hour:
-			slog.Error("stalled", "error", err) // Fix the cause, and leave the request to recovery.
-		}
-	}
-	return nil
+// keepRecovering continues the charges that have no outcome yet, until ctx ends. Nothing else
+// retries.
+func keepRecovering(ctx context.Context, log store.Store) error {
+	return recovery.Run(ctx, log, lookup, &recovery.Options{
+		Targets: intentlog.Targets{"payments": payments},
+		Retry: func(ctx context.Context, claim *recovery.Claim) error {
+			_, err := claim.Send(ctx) // the same way as the first request
+			return err
+		},
+		Logger: slog.Default(), // Route its errors, such as "needs manual review" and "stalled", to a person.
+	})
 }

@@ -79,9 +79,9 @@ func simulate(t *testing.T, period time.Duration, s service) (_ string, outcome 
 		require.ErrorAs(t, chargeOrder(t.Context(), log, "order-1729"), new(*intentlog.HeldError))
 
 		deadline := time.Now().Add(period - time.Second)
-		ctx, cancel := context.WithDeadline(t.Context(), deadline)
-		defer cancel()
-		keepRecovering(ctx, log)
+		ctx, cancel := context.WithCancel(t.Context())
+		time.AfterFunc(time.Until(deadline), cancel)
+		require.ErrorIs(t, keepRecovering(ctx, log), context.Canceled)
 		require.Less(t, time.Since(deadline), time.Minute, "the loop ends with its context, or with the request in flight")
 
 		outcome = chargeOrder(t.Context(), log, "order-1729")
@@ -211,7 +211,7 @@ func TestChargeInterrupt(t *testing.T) {
 			log := memstore.New(nil)
 			_ = chargeOrder(ctx, log, "order-1729")
 			isReady = true
-			keepRecovering(ctx, log)
+			require.ErrorIs(t, keepRecovering(ctx, log), context.Canceled)
 			require.NoError(t, chargeOrder(t.Context(), log, "order-1729"))
 		})
 	}

@@ -74,7 +74,7 @@ func run(ctx context.Context, args []string, stdout io.Writer) (err error) {
 		fmt.Fprintln(stdout, "no outcome yet:", err)
 	}
 
-	// A real program does this in a loop, and alerts an operator to holds: see examples/recover.
+	// A real program calls recovery.Run, which repeats this and logs alerts: see examples/charge.
 	targets := intentlog.Targets{"payments": payments}
 	decisions, err := recovery.Recover(ctx, st, nil, &recovery.Options{Targets: targets}) // The contract has the lookup.
 	if err != nil {

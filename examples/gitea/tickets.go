@@ -3,9 +3,7 @@ package main
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
-	"log/slog"
 	"net/http"
 	"strings"
 	"time"
@@ -123,32 +121,21 @@ const recoverEvery = 500
 // and returns the holds that need manual review. Call it regularly, and at least once per
 // recoverEvery tickets.
 func (t *tracker) recoverTickets(ctx context.Context) (reviews []intentlog.Hold, err error) {
-	decisions, err := recovery.Recover(ctx, t.log, t.findTicket, &recovery.Options{
+	err = recovery.RunOnce(ctx, t.log, t.findTicket, &recovery.Options{
 		Targets:       intentlog.Targets{"gitea": t.target()},
 		LookupTimeout: 2 * time.Minute, // A lookup may read many pages, and a busy Gitea is slow to list them.
 		Alone:         true,            // Remove this if another goroutine or process may be filing tickets meanwhile.
+		Retry: func(ctx context.Context, claim *recovery.Claim) error {
+			_, err := claim.Send(ctx) // the same way as the first request
+			return err
+		},
+		OnHold: func(_ context.Context, holds []intentlog.Hold) {
+			for _, hold := range holds {
+				if !hold.AutoResolves { // The others have stalled, which RunOnce logs.
+					reviews = append(reviews, hold)
+				}
+			}
+		},
 	})
-	if err != nil {
-		return nil, err
-	}
-
-	for _, decision := range decisions {
-		claim, err := decision.Apply(ctx)
-		if claim != nil {
-			_, err = claim.Send(context.WithoutCancel(ctx))
-		}
-
-		switch held, ok := errors.AsType[*intentlog.HeldError](err); {
-		case errors.Is(err, store.ErrConflict): // Another worker was faster, or the next call will decide again.
-		case ok && !held.AutoResolves && claim == nil:
-			reviews = append(reviews, held.Hold)
-		case ok && time.Since(held.Recorded) > time.Hour:
-			slog.Error("stalled", "error", err) // Fix the cause, and leave the request to recovery.
-		case errors.Is(err, intentlog.ErrNoEffect):
-			slog.Error("not filed", "decision", decision, "error", err)
-		case !ok && err != nil:
-			slog.Error("recovery failed", "decision", decision, "error", err) // The ticket may exist.
-		}
-	}
-	return reviews, nil
+	return reviews, err
 }

@@ -1,5 +1,5 @@
 // Command minimal is the README's program. It charges one order at a payment service that has
-// idempotency keys, and makes one pass of recovery.
+// idempotency keys, and then keeps recovering until you interrupt it.
 //
 // It takes the service's URL and API key from PAYMENTS_URL and PAYMENTS_KEY, and the absolute path
 // of its log from INTENTLOG_LOG. For a demo that needs no setup, run ./examples/quickstart.
@@ -11,6 +11,8 @@ import (
 	"context"
 	"log/slog"
 	"os"
+	"os/signal"
+	"syscall"
 	"time"
 
 	"github.com/intentlog/intentlog"
@@ -21,7 +23,8 @@ import (
 )
 
 func main() {
-	ctx := context.Background()
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
 	payments := intentlog.Target{
 		Base: os.Getenv("PAYMENTS_URL"),
 		Auth: intentlog.Bearer(os.Getenv("PAYMENTS_KEY")),
@@ -41,16 +44,14 @@ func main() {
 	_, err = recovery.Send(ctx, log, charge, payments, nil)
 	slog.Info("charge", "error", err)
 
-	// Recover. Run this at startup and then once a minute, because nothing else retries.
-	decisions, err := recovery.Recover(ctx, log, nil, &recovery.Options{Targets: intentlog.Targets{"payments": payments}})
-	if err != nil {
-		panic(err)
-	}
-	for _, d := range decisions {
-		claim, err := d.Apply(ctx)
-		if claim != nil { // A retry is safe.
-			_, err = claim.Send(ctx)
-		}
-		slog.Info("recovery", "decision", d, "error", err)
-	}
+	// Recovery. Nothing else retries. Run logs its errors, and returns after a signal, once its
+	// retries have ended. If you start it in a goroutine, wait for it before you close the log.
+	_ = recovery.Run(ctx, log, nil, &recovery.Options{
+		Targets: intentlog.Targets{"payments": payments},
+		Retry: func(ctx context.Context, claim *recovery.Claim) error {
+			_, err := claim.Send(ctx) // the same way as the first request
+			return err
+		},
+		Logger: slog.Default(),
+	})
 }

@@ -1,3 +1,5 @@
+//go:build unix
+
 package main
 
 import (
@@ -5,13 +7,39 @@ import (
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
+	"os"
+	"os/signal"
 	"path/filepath"
 	"sync"
+	"syscall"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
+// terminate sends SIGTERM to this process, and waits until it has arrived.
+func terminate(t *testing.T) {
+	arrived := make(chan os.Signal, 1)
+	signal.Notify(arrived, syscall.SIGTERM)
+	defer signal.Stop(arrived)
+	if assert.NoError(t, syscall.Kill(os.Getpid(), syscall.SIGTERM)) {
+		<-arrived
+	}
+}
+
+// terminator is an output that stops the program once that has written to it.
+type terminator struct {
+	t   *testing.T
+	out *bytes.Buffer
+}
+
+func (w terminator) Write(line []byte) (int, error) {
+	defer terminate(w.t)
+	return w.out.Write(line)
+}
+
+// The first response is lost, and the program is told to stop during the retry.
 func TestLostResponse(t *testing.T) {
 	var mu sync.Mutex
 	var keys []string
@@ -22,6 +50,7 @@ func TestLostResponse(t *testing.T) {
 		if len(keys) == 1 {
 			panic(http.ErrAbortHandler)
 		}
+		terminate(t)
 	}))
 	defer payments.Close()
 	t.Setenv("PAYMENTS_URL", payments.URL)
@@ -36,6 +65,7 @@ func TestLostResponse(t *testing.T) {
 	require.Regexp(t, `msg=charge error.*transport.*\n.*Retry.* error=<nil>\n$`, out.String())
 
 	out.Reset()
+	slog.SetDefault(slog.New(slog.NewTextHandler(terminator{t, &out}, nil)))
 	main()
 	require.Regexp(t, `msg=charge error=<nil>\n$`, out.String())
 

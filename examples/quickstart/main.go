@@ -18,6 +18,7 @@ import (
 	"path/filepath"
 
 	"github.com/intentlog/intentlog"
+	"github.com/intentlog/intentlog/recovery"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/sqlitestore"
 )
@@ -64,13 +65,13 @@ func demo(ctx context.Context, log store.Store, out io.Writer) error {
 	}
 
 	fmt.Fprintln(out, "Recovering:")
-	if err := recoverOnce(ctx, log); err != nil {
+	if err := recovery.RunOnce(ctx, log, lookup, recoveryOptions()); err != nil {
 		return err
 	}
 
 	fake.deliverStuckRequest()
 	fmt.Fprintln(out, "The stuck request arrives. Recovering again:")
-	if err := recoverOnce(ctx, log); err != nil {
+	if err := recovery.RunOnce(ctx, log, lookup, recoveryOptions()); err != nil {
 		return err
 	}
 
@@ -84,12 +85,13 @@ func demo(ctx context.Context, log store.Store, out io.Writer) error {
 	return nil
 }
 
-// narrator is a slog.Handler that prints only the decisions and the alerts from what report logs.
+// narrator is a slog.Handler that prints only the decisions and the alerts that recovery logs.
 type narrator struct{ out io.Writer }
 
 func (n narrator) Handle(_ context.Context, r slog.Record) error {
 	if r.Level == slog.LevelError {
 		fmt.Fprintf(n.out, "    alert: %s\n", r.Message)
+		return nil
 	}
 	for attr := range r.Attrs {
 		if attr.Key == "decision" {

@@ -184,14 +184,17 @@ func TestFileToCopy(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				log := memstore.New(nil)
 				id, err := fileTicket(t.Context(), log, "order-1", "ada")
+				go keepRecovering(t.Context(), log)
 				for minute := range 65 {
-					require.NoError(t, recoverOnce(t.Context(), log))
+					synctest.Wait()
 					id, err = fileTicket(t.Context(), log, "order-1", "ada")
 					if minute < 60 {
 						require.NotContains(t, alerts.String(), "stalled")
 						require.Equal(t, min(minute+2, row.posts), row.desk.posts, "the first request, and a retry in each pass")
 					}
-					time.Sleep(time.Minute)
+					if minute < 64 {
+						time.Sleep(time.Minute)
+					}
 				}
 				require.Equal(t, row.id, id)
 				require.Equal(t, row.id != "", err == nil)

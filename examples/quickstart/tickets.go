@@ -9,7 +9,6 @@ import (
 	"net/url"
 	"os"
 	"strings"
-	"time"
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
@@ -87,34 +86,20 @@ func lookup(ctx context.Context, r receipt.Request) (*receipt.Receipt, error) {
 	return &receipt.Receipt{Response: resp}, nil
 }
 
-// recoverOnce continues the tickets that have no outcome yet. Call it at startup and then once a
-// minute, because nothing else retries. At shutdown, wait for it to return before you close the
-// log.
-func recoverOnce(ctx context.Context, log store.Store) error {
-	opts := &recovery.Options{Targets: intentlog.Targets{"desk": desk}}
-	decisions, err := recovery.Recover(ctx, log, lookup, opts)
-	if err != nil {
-		return err
+// recoveryOptions returns the options for recovery.Run, or for recovery.RunOnce in a cron job.
+func recoveryOptions() *recovery.Options {
+	return &recovery.Options{
+		Targets: intentlog.Targets{"desk": desk},
+		Retry: func(ctx context.Context, claim *recovery.Claim) error {
+			_, err := claim.Send(ctx) // the same way as the first request
+			return err
+		},
+		Logger: slog.Default(), // Route its errors to someone who will act on them.
 	}
-	for _, d := range decisions {
-		claim, err := d.Apply(ctx)
-		if claim != nil { // Retry: a claim is the permission to send once more.
-			_, err = claim.Send(context.WithoutCancel(ctx)) // Let it finish during a shutdown.
-		}
-		report(d, err) // Log it, and alert if it needs a person.
-	}
-	return nil
 }
 
-// report logs a decision and its result. Route the two errors that it can log to someone who will
-// act on them.
-func report(d recovery.Decision, err error) {
-	slog.Info("recovery", "decision", d, "error", err)
-
-	switch held, ok := errors.AsType[*intentlog.HeldError](err); {
-	case ok && !held.AutoResolves && d.Kind != recovery.Retry: // After a retry, the next lookup may still settle it.
-		slog.Error("needs manual review", "hold", held.Hold)
-	case ok && time.Since(held.Recorded) > time.Hour:
-		slog.Error("stalled", "error", err) // Fix the cause, and leave the request to recovery.
-	}
+// keepRecovering continues the tickets that have no outcome yet, until ctx ends. Run it in a
+// goroutine, and wait for it to return before you close the log.
+func keepRecovering(ctx context.Context, log store.Store) error {
+	return recovery.Run(ctx, log, lookup, recoveryOptions())
 }

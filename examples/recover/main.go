@@ -1,5 +1,5 @@
-// Command recover shows Intent, Store and Recover, for programs that make their own HTTP calls and
-// choose when to run recovery. The file to copy is tickets.go.
+// Command recover shows Intent, Store and recovery, for programs that make their own HTTP calls.
+// The file to copy is tickets.go.
 //
 //	go run ./examples/recover
 //	go run ./examples/recover -fluss 127.0.0.1:9123
@@ -81,7 +81,7 @@ var jobs = []string{"case-1", "case-2", "case-3"}
 // demo creates three tickets, and recovers until all of them have an outcome.
 func demo(ctx context.Context, client deskClient, interval time.Duration) error {
 	// This is the only process that uses the log, and it hasn't sent anything yet.
-	if err := client.recoverTickets(ctx, true); err != nil {
+	if err := client.recoverAtStartup(ctx); err != nil {
 		return err
 	}
 

@@ -84,10 +84,10 @@ func (s expiredLeases) Load(ctx context.Context, job string) (store.History, err
 const wantOutput = `level=WARN msg="not created yet" error="action case-1/ticket is held (transport): status 504"
 level=WARN msg="not created yet" error="action case-2/ticket is held (transport): status 504"
 level=WARN msg="not created yet" error="action case-3/ticket is held (transport): status 504"
-level=INFO msg=created decision="case-1/ticket: Reconcile"
-level=INFO msg=created decision="case-2/ticket: Retry"
-level=WARN msg="still open" decision="case-3/ticket: HoldUnknown (transport)" error="action case-3/ticket is held (transport): status 504"
-level=INFO msg=created decision="case-3/ticket: Retry"
+level=INFO msg=recovery decision="case-1/ticket: Reconcile" error=<nil>
+level=INFO msg=recovery decision="case-2/ticket: Retry" error=<nil>
+level=INFO msg=recovery decision="case-3/ticket: HoldUnknown (transport); lookup failed: transport, status 504" error="action case-3/ticket is held (transport): status 504"
+level=INFO msg=recovery decision="case-3/ticket: Retry" error=<nil>
 `
 
 func TestRun(t *testing.T) {
@@ -316,6 +316,10 @@ func TestLoopSkipsRequestInFlight(t *testing.T) {
 	require.EqualValues(t, 1, requests.Load())
 }
 
+func recoverOnce(t *testing.T, c deskClient) error {
+	return recovery.RunOnce(t.Context(), c.log, lookup, c.recoveryOptions())
+}
+
 // A request has been failing for two hours. Nobody has to decide anything, but somebody has to
 // know.
 func TestStallIsReported(t *testing.T) {
@@ -323,11 +327,11 @@ func TestStallIsReported(t *testing.T) {
 		var logged strings.Builder
 		client := deskClient{url: "http://127.0.0.1:1", log: memstore.New(nil), logger: slog.New(slog.NewTextHandler(&logged, nil))}
 		require.Error(t, client.createTicket(t.Context(), "case-1", "Help"))
-		require.NoError(t, client.recoverTickets(t.Context(), false))
+		require.NoError(t, recoverOnce(t, client))
 		require.NotContains(t, logged.String(), "ERROR")
 
 		time.Sleep(2 * time.Hour)
-		require.NoError(t, client.recoverTickets(t.Context(), false))
+		require.NoError(t, recoverOnce(t, client))
 		require.Contains(t, logged.String(), "level=ERROR msg=stalled")
 	})
 }
@@ -343,7 +347,7 @@ func (s overtaken) Scan(ctx context.Context, all bool, each func(store.History) 
 	return s.Store.Scan(ctx, all, each)
 }
 
-func TestOutdatedDecisionIsNotReported(t *testing.T) {
+func TestOutdatedDecisionRaisesNoAlert(t *testing.T) {
 	server := httptest.NewServer(new(helpDesk))
 	defer server.Close()
 	log := memstore.New(nil)
@@ -352,9 +356,9 @@ func TestOutdatedDecisionIsNotReported(t *testing.T) {
 	other.url = server.URL
 
 	var logged strings.Builder
-	client := deskClient{url: server.URL, logger: slog.New(slog.NewTextHandler(&logged, nil))}
-	client.log = overtaken{log, func() { require.NoError(t, other.recoverTickets(t.Context(), false)) }}
-	require.NoError(t, client.recoverTickets(t.Context(), false))
+	client := deskClient{url: server.URL, logger: slog.New(slog.NewTextHandler(&logged, &slog.HandlerOptions{Level: slog.LevelWarn}))}
+	client.log = overtaken{log, func() { require.NoError(t, recoverOnce(t, other)) }}
+	require.NoError(t, recoverOnce(t, client))
 	require.NoError(t, client.createTicket(t.Context(), "case-1", "Help"))
 	require.Empty(t, logged.String())
 }

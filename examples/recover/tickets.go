@@ -86,7 +86,7 @@ func (c deskClient) createTicket(ctx context.Context, job, subject string) error
 // key and the recorded body, and records the outcome.
 func (c deskClient) send(ctx context.Context, claim *recovery.Claim) error {
 	// Let the request finish during a shutdown, but limit its time: recovery leaves it to its
-	// sender for only a minute, and one that hung would block the loop.
+	// sender for only a minute, and one that hung would block the help desk's other retries.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 30*time.Second)
 	defer cancel()
 
@@ -98,58 +98,26 @@ func (c deskClient) send(ctx context.Context, claim *recovery.Claim) error {
 	return err
 }
 
+// recoveryOptions makes recovery send a retry the same way as the first request, and log its
+// decisions and alerts.
+func (c deskClient) recoveryOptions() *recovery.Options {
+	return &recovery.Options{Targets: intentlog.Targets{"desk": c.target()}, Retry: c.send, Logger: c.logger}
+}
+
+// recoverAtStartup declares that no request can be in flight, which saves a minute's wait for the
+// requests of a process that has crashed. That is true only before the program sends anything, and
+// only if no other process uses the log.
+func (c deskClient) recoverAtStartup(ctx context.Context) error {
+	opts := c.recoveryOptions()
+	opts.Alone = true
+	return recovery.RunOnce(ctx, c.log, lookup, opts)
+}
+
 // keepRecovering recovers at the given interval, such as a minute, until ctx ends. Run it in a
 // goroutine for as long as the program sends requests, because nothing else retries one that has
 // failed. Wait for it to return before you close the log.
 func (c deskClient) keepRecovering(ctx context.Context, interval time.Duration) {
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(interval):
-		}
-
-		err := c.recoverTickets(ctx, false) // The program may have requests in flight.
-		if err != nil && ctx.Err() == nil {
-			c.logger.ErrorContext(ctx, "recovery failed", "error", err)
-		}
-	}
-}
-
-// recoverTickets gets a recovery decision for each request that has no outcome yet, and applies it.
-//
-// alone declares that no request can be in flight, which saves a minute's wait for the requests of
-// a process that has crashed. That is true only at startup, before the program sends anything, and
-// only if no other process uses the log.
-func (c deskClient) recoverTickets(ctx context.Context, alone bool) error {
-	decisions, err := recovery.Recover(ctx, c.log, lookup, &recovery.Options{
-		Targets: intentlog.Targets{"desk": c.target()},
-		Alone:   alone,
-	})
-	if err != nil {
-		return err
-	}
-
-	for _, decision := range decisions {
-		claim, err := decision.Apply(ctx)
-		if claim != nil { // The decision is Retry.
-			err = c.send(ctx, claim)
-		}
-
-		// If a retry is held, the next pass looks it up, which may settle it without an operator.
-		held, isHeld := errors.AsType[*intentlog.HeldError](err)
-		needsReview := claim == nil && isHeld && !held.AutoResolves
-		switch {
-		case err == nil:
-			c.logger.InfoContext(ctx, "created", "decision", decision)
-		case errors.Is(err, store.ErrConflict): // Another process was faster, or the next pass will decide again.
-		case needsReview, intentlog.IsPermanent(err):
-			c.logger.ErrorContext(ctx, "needs an operator", "decision", decision, "error", err)
-		case isHeld && time.Since(held.Recorded) > time.Hour: // Fix the cause, and leave the request to recovery.
-			c.logger.ErrorContext(ctx, "stalled", "decision", decision, "error", err)
-		default:
-			c.logger.WarnContext(ctx, "still open", "decision", decision, "error", err)
-		}
-	}
-	return nil
+	opts := c.recoveryOptions()
+	opts.Interval = interval
+	_ = recovery.Run(ctx, c.log, lookup, opts) // It logs its errors.
 }

@@ -16,9 +16,9 @@ import (
 //	_, err = tx.ExecContext(ctx, query, args...) // database/sql; with pgx, tx.Exec
 //
 // If the transaction rolls back, nothing is sent. If it commits, an idle Worker.Run picks the
-// action up within a second (see Worker.Wake). Without a Worker, your recovery loop sends it,
-// provided that you pass its target to recovery.Recover. A job's actions are sent one at a time, in
-// the order in which they were enqueued.
+// action up within a second (see Worker.Wake). Without a Worker, recovery.Run sends it, provided
+// that you list its target. A job's actions are sent one at a time, in the order in which they were
+// enqueued.
 //
 // Enqueueing the same request again has no effect, so it is safe to retry the transaction. That
 // succeeds even if the action has since been canceled, and doesn't revive it.

@@ -23,8 +23,8 @@ VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, CAST(round((julianday('now') - 2440587.5) 
 //	_, err = tx.ExecContext(ctx, query, args...)
 //
 // After the transaction commits, an idle Worker.Run picks the action up within a second, or
-// immediately if you call Worker.Wake. Without a Worker, your recovery loop sends it, provided that
-// you pass its target to recovery.Recover.
+// immediately if you call Worker.Wake. Without a Worker, recovery.Run sends it, provided that you
+// list its target.
 //
 // If the transaction rolls back, nothing is sent. A job's actions are sent one at a time, in the
 // order in which they were enqueued.

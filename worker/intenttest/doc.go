@@ -10,14 +10,14 @@
 //
 // # Without a Worker
 //
-// The service also works with package recovery. Pass [Service.Target] to Record and Recover, and
-// use memstore.New for the log. With Claim.Do, send your request to [Service.URL].
+// The service also works with package recovery. Pass [Service.Target] to Send and RunOnce, and use
+// memstore.New for the log. With Claim.Do, send your request to [Service.URL].
 //
-// Set the contract's Lookup before you call [NewService], and pass a nil lookup to Recover. The
-// service replaces that Lookup with its own, and can't answer one that you pass to Recover.
+// Set the contract's Lookup before you call [NewService], and pass a nil lookup to RunOnce. The
+// service replaces that Lookup with its own, and can't answer one that you pass to RunOnce.
 //
-// [Open], [Reopen] and [Crash] are only for a Worker. To test what your recovery loop does after a
-// crash, call Record and leave its claim unused. Then call Recover with Options.Alone, so that it
+// [Open], [Reopen] and [Crash] are only for a Worker. To test what package recovery does after a
+// crash, call Record and leave its claim unused. Then call RunOnce with Options.Alone, so that it
 // doesn't skip the job. For a request that took effect without your program learning of it, use
 // [LoseResponse].
 //

@@ -18,7 +18,9 @@ import (
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/receipt"
+	"github.com/intentlog/intentlog/recovery"
 	"github.com/intentlog/intentlog/store"
+	"github.com/intentlog/intentlog/store/memstore"
 	"github.com/intentlog/intentlog/store/sqlitestore"
 	"github.com/intentlog/intentlog/worker"
 	"github.com/intentlog/intentlog/worker/intenttest"
@@ -55,6 +57,26 @@ func placeOrder(ctx context.Context, db *sql.DB, order string) error {
 func markPaid(ctx context.Context, tx *sql.Tx, o store.Outcome) error {
 	_, err := tx.ExecContext(ctx, "UPDATE orders SET paid = $1 WHERE id = $2", o.State == store.OutcomeConfirmed, o.Job)
 	return err
+}
+
+func TestLostResponseIsRecovered(t *testing.T) {
+	pay := intenttest.NewService(t, contract)
+	log := memstore.New(nil)
+
+	pay.Next(intenttest.LoseResponse)
+	_, err := recovery.Send(t.Context(), log, charge.WithAction("order-1", "charge"), pay.Target(), nil)
+	require.Error(t, err)
+
+	require.NoError(t, recovery.RunOnce(t.Context(), log, nil, &recovery.Options{
+		Targets: intentlog.Targets{"payments": pay.Target()},
+		Retry: func(ctx context.Context, claim *recovery.Claim) error {
+			_, err := claim.Send(ctx)
+			return err
+		},
+	}))
+	_, err = recovery.Receipt(t.Context(), log, "order-1", "charge")
+	require.NoError(t, err)
+	require.Len(t, pay.Effects(), 1)
 }
 
 func TestLostResponseChargesOnce(t *testing.T) {

@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"log/slog"
 	"net/http"
 	"time"
 
@@ -88,30 +87,9 @@ func (b *billing) send(ctx context.Context, claim *recovery.Claim) error {
 	return err
 }
 
-func (b *billing) keepRecovering(ctx context.Context) {
-	opts := &recovery.Options{Targets: intentlog.Targets{"payments": payments}}
-	for ctx.Err() == nil {
-		decisions, err := recovery.Recover(ctx, b.log, nil, opts)
-		if err != nil && ctx.Err() == nil {
-			slog.Error("recovery failed", "error", err)
-		}
-		for _, d := range decisions {
-			claim, err := d.Apply(ctx)
-			if claim != nil { // A retry is safe.
-				err = b.send(ctx, claim)
-			}
-			slog.Info("recovery", "decision", d, "error", err)
-
-			switch held, ok := errors.AsType[*intentlog.HeldError](err); {
-			case ok && !held.AutoResolves && claim == nil:
-				slog.Error("needs manual review", "hold", held.Hold)
-			case ok && time.Since(held.Recorded) > time.Hour:
-				slog.Error("stalled", "error", err) // Fix the cause, and leave the request to recovery.
-			}
-		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(time.Minute):
-		}
-	}
+func (b *billing) keepRecovering(ctx context.Context) error {
+	return recovery.Run(ctx, b.log, nil, &recovery.Options{
+		Targets: intentlog.Targets{"payments": payments},
+		Retry:   b.send,
+	})
 }

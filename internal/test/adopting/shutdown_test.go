@@ -51,6 +51,6 @@ func TestShutdownDuringRetry(t *testing.T) {
 		shutDown()
 		commit()
 	}
-	b.keepRecovering(ctx)
+	require.ErrorIs(t, b.keepRecovering(ctx), context.Canceled)
 	require.NoError(t, b.charge(t.Context(), Order{ID: "order"}))
 }

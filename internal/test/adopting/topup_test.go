@@ -294,11 +294,11 @@ var firstChargeFaults = map[string]fault{
 
 // recoverOnce makes one pass of the tutorial's loop.
 func recoverOnce(t *testing.T, log store.Store, targets intentlog.Targets) {
-	decisions, err := recovery.Recover(t.Context(), log, nil, &recovery.Options{Targets: targets})
-	require.NoError(t, err)
-	for _, d := range decisions {
-		if claim, _ := d.Apply(t.Context()); claim != nil {
-			_, _ = claim.Send(t.Context())
-		}
-	}
+	require.NoError(t, recovery.RunOnce(t.Context(), log, nil, &recovery.Options{
+		Targets: targets,
+		Retry: func(ctx context.Context, claim *recovery.Claim) error {
+			_, err := claim.Send(ctx) // the same way as the first request
+			return err
+		},
+	}))
 }
