@@ -24,7 +24,7 @@ On Fluss the command fails, because it can't reach another process. Use the cons
 that does the background work (the one that calls Run), or restart that process, which is the only
 way for intentctl proxy.
 
-It has no effect on a program that uses package recovery. That checks holds on each pass, but
+It has no effect on a program that uses package recovery, which checks holds on each pass, but
 waits up to 15 minutes between retries that keep failing. After renewing a token, skip that wait
 with intentctl retry --failure 401.`,
 		Example: "  intentctl recover order-1700\n  intentctl recover --target payments --yes",

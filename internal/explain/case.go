@@ -210,7 +210,7 @@ func (c *Case) describeCheck(f decide.Facts) {
 
 // LoopKeepsSchedule qualifies the promise of a check. The log doesn't show whether a Worker is
 // running.
-const LoopKeepsSchedule = "A program with its own recovery loop keeps to its schedule instead."
+const LoopKeepsSchedule = "A program that uses package recovery keeps to its schedule instead."
 
 // CheckMayFail qualifies the promise of a check by another process, which doesn't record every
 // lookup that fails.

@@ -23,7 +23,7 @@ var holdWording = map[receipt.Reason]wording{
 	receipt.ReasonInFlight:    {"# may still be working on it.", "The worker will check again automatically."},
 	receipt.ReasonAuth: {
 		"The credentials for # were refused, or could not be obtained.",
-		"Renew them. Requests that got status 401 are then sent within a minute, or within 15 minutes after hours of failures. For those that got status 403, request a check in the console or run intentctl recover. On Fluss, that command fails: use the console of the process that does the background work, or restart that process. A program with its own recovery loop retries both where that is safe, after a backoff of up to 15 minutes.",
+		"Renew them. Requests that got status 401 are then sent within a minute, or within 15 minutes after hours of failures. For those that got status 403, request a check in the console or run intentctl recover. On Fluss, that command fails: use the console of the process that does the background work, or restart that process. A program that uses package recovery retries both where that is safe, after a backoff of up to 15 minutes.",
 	},
 
 	receipt.ReasonUnknownTarget: {"The program's target for # is missing, or can't handle this request.", "Ask a developer to add it or, if it exists, to make the change that the message describes. The worker will then continue automatically."},

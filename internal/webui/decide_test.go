@@ -185,7 +185,7 @@ func TestCheck(t *testing.T) {
 		}
 		_, page := ask(t, d, "/job?id=order-2", nil)
 		_, page = ask(t, d, "/check", formOf(page))
-		require.Regexp(t, `role="status">A running worker will check it[^<]*its own recovery loop keeps to its schedule`, page)
+		require.Regexp(t, `role="status">A running worker will check it[^<]*package recovery keeps to its schedule`, page)
 		require.Contains(t, page, "A check that fails may leave no trace")
 		require.Equal(t, 1, due())
 		_, page = ask(t, d, "/list", nil)
