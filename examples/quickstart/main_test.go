@@ -187,11 +187,13 @@ func TestFileToCopy(t *testing.T) {
 				go keepRecovering(t.Context(), log)
 				for minute := range 65 {
 					synctest.Wait()
-					id, err = fileTicket(t.Context(), log, "order-1", "ada")
 					if minute < 60 {
 						require.NotContains(t, alerts.String(), "stalled")
 						require.Equal(t, min(minute+2, row.posts), row.desk.posts, "the first request, and a retry in each pass")
 					}
+
+					// This comes last, so that the lock of the log orders those reads before the next pass.
+					id, err = fileTicket(t.Context(), log, "order-1", "ada")
 					if minute < 64 {
 						time.Sleep(time.Minute)
 					}
