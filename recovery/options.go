@@ -76,7 +76,7 @@ type Options struct {
 	// is logged, so keep personal data out of it.
 	Retry func(context.Context, *Claim) error
 
-	// Interval is the time between the passes of Run, and so between the retries of a request. It
+	// Interval is the time between the passes of Run, each of which retries a request at most once. It
 	// defaults to a minute.
 	Interval time.Duration
 

@@ -146,6 +146,7 @@ func (l *loop) apply(ctx context.Context, d Decision, now func() time.Time) (isN
 			return isNewPanic
 		}
 	case errors.Is(outcome, store.ErrConflict): // Another process was faster, or the next pass will decide again.
+		return false
 	case isOutcome(outcome):
 		l.failures.end(ctx, applyFailure, d.Intent.Action)
 	default:

@@ -347,7 +347,7 @@ func (s overtaken) Scan(ctx context.Context, all bool, each func(store.History) 
 	return s.Store.Scan(ctx, all, each)
 }
 
-func TestOutdatedDecisionRaisesNoAlert(t *testing.T) {
+func TestOutdatedDecisionIsSilent(t *testing.T) {
 	server := httptest.NewServer(new(helpDesk))
 	defer server.Close()
 	log := memstore.New(nil)
@@ -356,7 +356,7 @@ func TestOutdatedDecisionRaisesNoAlert(t *testing.T) {
 	other.url = server.URL
 
 	var logged strings.Builder
-	client := deskClient{url: server.URL, logger: slog.New(slog.NewTextHandler(&logged, &slog.HandlerOptions{Level: slog.LevelWarn}))}
+	client := deskClient{url: server.URL, logger: slog.New(slog.NewTextHandler(&logged, nil))}
 	client.log = overtaken{log, func() { require.NoError(t, recoverOnce(t, other)) }}
 	require.NoError(t, recoverOnce(t, client))
 	require.NoError(t, client.createTicket(t.Context(), "case-1", "Help"))
