@@ -26,10 +26,14 @@ import (
 func TestWorkers(t *testing.T) {
 	simulate(t, testenv.Sample(t, max(1, *runs/3)), func(w *world) {
 		calls := w.run(func(i int) func(job string) {
-			if w.intN(3) == 0 {
-				return (&ownLoop{network{w, newHandle(w.log, w.over, w.intN(3) == 0)}}).call
+			switch dies := w.intN(3) == 0; w.intN(5) {
+			case 0:
+				return w.ownLoop(dies).call
+			case 1:
+				return w.shippedLoop(dies).call
+			default:
+				return w.worker(fmt.Sprint("worker-", i), dies).call
 			}
-			return w.worker(fmt.Sprint("worker-", i), w.intN(3) == 0).call
 		})
 		last := w.worker("last", false)
 		w.checkBacklogStarts(w.checkQuietPause(append(calls, last.call)))
@@ -165,42 +169,55 @@ func (f *incarnation) resolveHolds() {
 // ownLoop is a program that uses only package recovery.
 type ownLoop struct{ network }
 
+func (w *world) ownLoop(dies bool) *ownLoop {
+	return &ownLoop{network{w, newHandle(w.log, w.over, dies)}}
+}
+
+func (p *ownLoop) options() *recovery.Options {
+	return &recovery.Options{
+		Lease: 20 * time.Second, Alone: p.chance(4), // that is a lie, and must not matter
+		Targets: intentlog.Targets{"bank": {Contract: p.contract(), Transport: p.network}},
+	}
+}
+
 // call makes one random call.
 func (p *ownLoop) call(job string) {
 	ctx, leave := context.WithTimeout(p.Context(), p.upTo(time.Minute))
 	defer leave()
-	opts := &recovery.Options{
-		Lease: 20 * time.Second, Alone: p.chance(4), // that is a lie, and must not matter
-		Targets: intentlog.Targets{"bank": {Contract: p.contract(), Transport: p.network}},
-	}
-	if name := p.anyName(); p.intN(2) == 0 {
-		in := p.request(name).WithAction(job, name)
-		claim, err := recovery.Record(ctx, p.log, in, intentlog.Target{Contract: p.contract()}, opts)
-		if before, ok := errors.AsType[*recovery.RecordedError](err); ok {
-			p.checkError(in.Action, before.Err)
-		} else if err == nil {
-			p.send(ctx, claim)
-		}
+	if p.intN(2) == 0 {
+		p.record(ctx, job)
 		return
 	}
-	decisions, _ := recovery.Recover(ctx, p.log, nil, opts)
+	decisions, _ := recovery.Recover(ctx, p.log, nil, p.options())
 	for _, d := range decisions {
 		p.pause(time.Minute)
 		if claim, _ := d.Apply(ctx); claim != nil {
 			p.count("own retries")
-			p.send(ctx, claim)
+			_ = p.send(ctx, claim)
 		}
 	}
 }
 
-func (p *ownLoop) send(ctx context.Context, claim *recovery.Claim) {
+// record records an action of a job, and sends its first request.
+func (p *ownLoop) record(ctx context.Context, job string) {
+	name := p.anyName()
+	in := p.request(name).WithAction(job, name)
+	claim, err := recovery.Record(ctx, p.log, in, intentlog.Target{Contract: p.contract()}, p.options())
+	if before, ok := errors.AsType[*recovery.RecordedError](err); ok {
+		p.checkError(in.Action, before.Err)
+	} else if err == nil {
+		_ = p.send(ctx, claim)
+	}
+}
+
+func (p *ownLoop) send(ctx context.Context, claim *recovery.Claim) error {
 	req, err := http.NewRequest(claim.Intent.Method, bankURL+claim.Intent.Path, bytes.NewReader(claim.Intent.Payload))
 	require.NoError(p, err)
 	if p.intN(2) == 0 {
 		p.pause(10 * time.Second)
 		_, err := claim.Do(&http.Client{Transport: p.network}, req)
 		p.checkError(claim.Intent.Action, err)
-		return
+		return err
 	}
 
 	req.Header.Set("Idempotency-Key", claim.Key)
@@ -210,5 +227,7 @@ func (p *ownLoop) send(ctx context.Context, claim *recovery.Claim) {
 		body, _ := io.ReadAll(resp.Body)
 		r, err = p.contract().Judge(claim.Request, receipt.Response{StatusCode: resp.StatusCode, Header: resp.Header, Body: body})
 	}
-	p.checkError(claim.Intent.Action, claim.Finish(ctx, r, err))
+	err = claim.Finish(ctx, r, err)
+	p.checkError(claim.Intent.Action, err)
+	return err
 }
