@@ -66,6 +66,14 @@ func (c *Child) Kill() error {
 	return nil
 }
 
+// Signal sends a signal, such as SIGTERM, and doesn't wait for its effect.
+func (c *Child) Signal(s os.Signal) error {
+	if err := c.cmd.Process.Signal(s); err != nil {
+		return fmt.Errorf("signal: %w%s", err, c.stderrSuffix())
+	}
+	return nil
+}
+
 // Exited waits for the process to exit. It returns the exit status and the end of the
 // standard error output.
 func (c *Child) Exited(ctx context.Context) (status int, stderr string, err error) {
