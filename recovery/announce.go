@@ -57,6 +57,12 @@ func (l *loop) hasSeen(d Decision, kind eventKind) bool {
 	return l.seen[d.Job][eventOf(d, kind)]
 }
 
+func (l *loop) forget(d Decision, kind eventKind) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	delete(l.seen[d.Job], eventOf(d, kind))
+}
+
 // isFirst notes an event, and reports whether it is new. It is forgotten once its job has ended.
 func (l *loop) isFirst(d Decision, kind eventKind) bool {
 	l.mu.Lock()
@@ -86,10 +92,13 @@ func (l *loop) announce(ctx context.Context, d Decision, outcome error, wasSent 
 
 	held, isHeld := errors.AsType[*intentlog.HeldError](outcome)
 	switch {
+	case errors.Is(outcome, receipt.ErrPending): // That has ended any review, and a later one asks something else.
+		l.forget(d, needsReview)
 	case !isHeld || held.Reason == receipt.ReasonPaused:
 	case history.IsContradiction(held.Reason) && held.ID != d.plan.HoldID: // The next pass finds it under its own ID.
 	case !held.AutoResolves && !wasSent:
 		l.review(ctx, d, held.Hold)
+	case !held.AutoResolves && d.plan.AutoResolves: // The next pass looks the retry up, and asks for a review if that doesn't help.
 	case l.hasStalled(ctx, d, now) && l.isFirst(d, stalled):
 		l.logger.ErrorContext(ctx, "stalled", "decision", d, "error", describe(outcome), "hint", "fix the cause, and leave the request to recovery")
 		hold := held.Hold

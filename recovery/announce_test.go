@@ -79,6 +79,41 @@ func TestContradictionIsAnnouncedAgain(t *testing.T) {
 	})
 }
 
+func TestOverdueIsAnnouncedAfterReview(t *testing.T) {
+	runLoop(t, "accepted late", func(t *testing.T, l *watchedLoop) {
+		l.opts.Interval = time.Hour
+		l.target.Contract = receipt.Contract{
+			Reference: "id", PendingLimit: 5 * time.Hour, ParseObject: receipt.ByField("status", map[string]error{"open": receipt.ErrPending}),
+		}
+		job := l.place("order", 1, io.ErrUnexpectedEOF)[0]
+		l.run()
+		time.Sleep(time.Minute)
+		require.NoError(t, recovery.Report(t.Context(), l.log, job, "charge", l.target.Contract, []byte(`{"id":"ch_1","status":"open"}`)))
+
+		time.Sleep(24 * time.Hour)
+		require.Len(t, l.announced(), 2)
+		require.Equal(t, receipt.ReasonOverdue, l.announced()[1].Reason)
+	})
+}
+
+func TestOldRetryThatNeedsReviewHasNotStalled(t *testing.T) {
+	runLoop(t, "refused", func(t *testing.T, l *watchedLoop) {
+		l.gateway = func(r *http.Request) *http.Response {
+			if r.Method == http.MethodPost {
+				return respond(http.StatusBadRequest, "{}")
+			}
+			return nil
+		}
+		l.place("order", 1, io.ErrUnexpectedEOF)
+		time.Sleep(2 * time.Hour)
+		l.run()
+
+		time.Sleep(10 * time.Minute)
+		require.Len(t, l.announced(), 1)
+		require.False(t, l.announced()[0].AutoResolves)
+	})
+}
+
 func TestStalled(t *testing.T) {
 	for settles, after := range map[time.Duration]time.Duration{0: time.Hour, 3 * time.Hour: 6 * time.Hour} {
 		runLoop(t, fmt.Sprint("SettlesWithin ", settles), func(t *testing.T, l *watchedLoop) {

@@ -83,6 +83,8 @@ type Options struct {
 	// OnHold is called with the holds that need a person, which are also logged as errors. It may be
 	// nil. One whose AutoResolves is false needs a decision. It is announced once for each action, and
 	// again after an operator's retry, for a contradiction, and by each new call of Run or RunOnce.
+	// If a retry causes it, that is left to the next pass, whose lookup may still settle it. A later
+	// lookup can replace the hold without a new announcement, so get its current ID from [Receipt].
 	//
 	// One whose AutoResolves is true has stalled, so fix its cause, and leave the request to recovery.
 	// That is announced once the request is older than an hour and than twice the contract's
