@@ -532,6 +532,7 @@ func reduce(a history.Action) history.Action {
 	a.HeldMS = 0
 	a.ReasonMS = 0
 	a.RetriedMS = 0
+	a.OperatorRetryMS = 0
 	a.AcceptedMS = 0
 	a.FirstSendMS = 0
 	a.LastSendMS = 0
