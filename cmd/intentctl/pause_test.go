@@ -40,7 +40,7 @@ func TestPause(t *testing.T) {
 	}
 
 	require.Contains(t, f.run(ctx, exitFailure, "resume bank/acme"), `until you resume "Bank" too`)
-	require.Equal(t, "Bank is resumed. It was paused by ada: prices. This releases 3 requests. By action: send (3).\n", f.run(ctx, exitOK, "resume bank --by bob"))
+	require.Equal(t, "Bank is resumed. The pause was set by ada: prices. This releases 3 requests. By action: send (3).\n", f.run(ctx, exitOK, "resume bank --by bob"))
 	require.Contains(t, f.run(ctx, exitOK, "resume bank"), "There is no pause of bank")
 	require.Regexp(t, `(?s)Done\n.*Paused Bank by ada: prices\.\n.*Resumed bank by bob\.\n$`, f.run(ctx, exitOK, "trace intentlog:pauses"))
 }
@@ -67,7 +67,7 @@ func TestPauseOfSeveralOperators(t *testing.T) {
 	require.Zero(t, sent)
 
 	require.Contains(t, f.run(ctx, exitOK, "resume bank --by bob"),
-		"bank is resumed. It was paused by ada: prices; also by bob: maintenance. This releases 3 requests. By action: invoice (2), paid (1).\n")
+		"bank is resumed. The pause was set by ada: prices; also by bob: maintenance. This releases 3 requests. By action: invoice (2), paid (1).\n")
 }
 
 func TestForgottenPause(t *testing.T) {
@@ -79,7 +79,7 @@ func TestForgottenPause(t *testing.T) {
 	for range 31 {
 		require.NoError(t, backdate(f.path))
 	}
-	require.Contains(t, f.run(ctx, exitAttention, "list"), "* has been paused for 1 h")
+	require.Contains(t, f.run(ctx, exitAttention, "list"), "All targets have been paused for 1 h")
 
 	require.Contains(t, f.run(ctx, exitOK, "pause * --until 4h"+byAda), "This replaces an earlier pause")
 	require.Regexp(t, `, until .*: prices\. 1 job waits for it\. To end it: intentctl resume '\*'`, f.run(ctx, exitOK, "list"))

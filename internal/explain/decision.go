@@ -134,15 +134,24 @@ func (t *Timeline) lastDecision(matches func(*Decision) bool) *Decision {
 	return nil
 }
 
-// Decision returns the decision that a search has found, or else the latest one about the subject
-// or the whole job. It returns nil if there is none.
+// Decision returns the decision that a search has found, or else the latest one about the row's
+// request or, if it has none, about its job. It returns nil if there is none.
 func (t *Timeline) Decision() *Decision {
-	if t.decision != nil {
-		return t.decision
-	}
+	return cmp.Or(t.decision, t.latestDecision())
+}
 
-	own := t.lastDecision(func(d *Decision) bool { return t.Subject() != nil && d.Action == t.Subject().ID })
-	return cmp.Or(own, t.lastDecision(func(d *Decision) bool { return d.Action == "" }))
+func (t *Timeline) latestDecision() *Decision {
+	var action string
+	if a := t.request(); a != nil {
+		action = a.ID
+	}
+	return t.lastDecision(func(d *Decision) bool { return d.Action == action })
+}
+
+// isSuperseded reports whether the row is about a decision that another one has followed. The
+// action's message and reference may then be the later operator's.
+func (t *Timeline) isSuperseded() bool {
+	return t.decision != nil && t.decision.ID != t.latestDecision().ID
 }
 
 // DecisionByID returns the decision that an event records, or nil.

@@ -37,7 +37,7 @@ func exportRow(t *Timeline, hide bool) map[string]string {
 	if t.subject != nil { // The state of a job, such as "Given up", isn't that of its last action.
 		row["action"] = t.Name()
 	}
-	if a := t.Subject(); a != nil {
+	if a := t.request(); a != nil {
 		req := RequestOf(a)
 		row["target"] = req.Target
 		row["method"] = req.Method
@@ -65,13 +65,15 @@ func exportRow(t *Timeline, hide bool) map[string]string {
 			row["amount"] = sum.Value
 			row["currency"] = strings.TrimSpace(sum.currency + " " + sum.unit)
 			row["request"] = cmp.Or(JoinFields(firstFields(fields)), string(req.Payload))
+		}
+		if !hide && !t.isSuperseded() {
 			row["message"] = outcome.Message
 		}
 		if a.Erased {
 			row["request"] = history.ErasedReason
 		}
 		row["name"] = partyOf(fields, req.Header).Value
-		row["reference"] = referenceOf(a)
+		row["reference"] = t.reference()
 	}
 	if t.finding != nil && len(t.finding.values) > 0 {
 		row["match"] = matchNames[t.finding.match]

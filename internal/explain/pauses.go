@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -24,7 +25,34 @@ type Pause struct {
 	history.Pause
 	Waiting int // jobs whose next request waits for it
 
-	now time.Time // by the log's clock
+	isUnused bool      // no open job is at its target
+	now      time.Time // by the log's clock
+}
+
+// Name returns the display name of the pause's target, for the middle of a sentence.
+func (p Pause) Name() string { return patternName(p.Target) }
+
+func patternName(pattern string) string {
+	if pattern == "*" {
+		return "all targets"
+	}
+	return Plain(pattern)
+}
+
+// withVerb begins a sentence about the targets that match a pattern.
+func withVerb(pattern, singular, plural string) string {
+	if pattern == "*" {
+		return "All targets " + plural
+	}
+	return Plain(pattern) + " " + singular
+}
+
+// Doubt asks whether the target is misspelled if the index suggests that, and is otherwise empty.
+func (p Pause) Doubt() string {
+	if !p.isUnused || p.Target == "*" {
+		return ""
+	}
+	return "No open job is at this target. Is the name right?"
 }
 
 // Text says what is paused, by whom and why, and how many jobs wait.
@@ -33,7 +61,7 @@ func (p Pause) Text() string {
 	if !p.End.IsZero() {
 		period += ", until " + Clock(p.End, p.now)
 	}
-	return sentence(signed(Plain(p.Target)+" is paused", period, p.Owners)) + " " + Count(p.Waiting, "job waits", "jobs wait") + " for it."
+	return sentence(signed(withVerb(p.Target, "is", "are")+" paused", period, p.Owners)) + " " + Count(p.Waiting, "job waits", "jobs wait") + " for it."
 }
 
 // IsForgotten reports whether the pause would never end by itself, and has lasted for over an hour.
@@ -76,9 +104,14 @@ func (o *Overview) Pauses(target string) (all []Pause) {
 			continue
 		}
 
-		shown := Pause{Pause: p, now: o.now}
+		shown := Pause{Pause: p, isUnused: true, now: o.now}
 		for _, g := range o.counts {
-			if decide.WaitsForWorker(g) && p.Covers(g.Target) {
+			if !p.Covers(g.Target) {
+				continue
+			}
+
+			shown.isUnused = false
+			if decide.WaitsForWorker(g) {
 				shown.Waiting += g.Jobs
 			}
 		}
@@ -95,8 +128,8 @@ func (o *Overview) pauseWarnings(target string) (warnings []string) {
 	}
 	for _, p := range o.Pauses(target) {
 		if p.IsForgotten() {
-			warnings = append(warnings, Plain(p.Target)+" has been paused for "+Age(p.now.Sub(p.Since))+
-				". Resume it or, if it must stay paused, pause it again with an end.")
+			warnings = append(warnings, withVerb(p.Target, "has", "have")+" been paused for "+Age(p.now.Sub(p.Since))+
+				". Resume or, if the pause must last, pause again with an end.")
 		}
 	}
 	return warnings
@@ -115,7 +148,7 @@ func PauseNote(ctx context.Context, log store.WorkerStore, t *Timeline) string {
 	if p == nil {
 		return ""
 	}
-	return sentence(signed("Nothing is sent for this job while "+Plain(p.Target)+" is paused", "", p.Owners))
+	return sentence(signed("Nothing is sent for this job while "+strings.Replace(withVerb(p.Target, "is", "are"), "All ", "all ", 1)+" paused", "", p.Owners))
 }
 
 // MissesEveryTarget returns a warning if no request in the log is for a target that a pause covers.
@@ -159,15 +192,43 @@ func (t *Timeline) IsPauses() bool {
 }
 
 // pauseChanged describes the claim for a pause or a resume.
-func (n *narrator) pauseChanged(c history.PauseChange) {
+func (n *narrator) pauseChanged(c history.PauseChange) { n.add(Step{Text: describeChange(c, n.now)}) }
+
+func describeChange(c history.PauseChange, now time.Time) string {
 	verb := "Paused "
 	if c.Resume {
 		verb = "Resumed "
 	}
 
-	text := verb + Plain(c.Target)
+	text := verb + patternName(c.Target)
 	if c.UntilMS != 0 {
-		text += " until " + Clock(time.UnixMilli(c.UntilMS), n.now)
+		text += " until " + Clock(time.UnixMilli(c.UntilMS), now)
 	}
-	n.add(Step{Text: sentence(signed(text, "", []history.Owner{{By: c.By, Why: c.Why}}))})
+	return sentence(signed(text, "", []history.Owner{{By: c.By, Why: c.Why}}))
+}
+
+// PauseChanges describes the latest pauses and resumes in the period of a search for decisions. They
+// are about no request, so they are none of its results.
+func (s Search) PauseChanges(ctx context.Context, log store.WorkerStore) (lines []string) {
+	const maxLines = 50
+	t := read(ctx, log, ids.Pauses)
+	if t.Err != nil && !errors.Is(t.Err, ErrNoJob) {
+		return []string{sentence("The pauses cannot be read: " + Line(t.Err.Error(), 300))}
+	}
+
+	earlier := 0
+	for _, r := range slices.Backward(t.Records) {
+		var claim history.Claim
+		switch {
+		case !s.isInPeriod(r.CommitMS) || history.Decode(r.Detail, &claim) != nil || claim.Pause == nil:
+		case len(lines) == maxLines:
+			earlier++
+		default:
+			lines = append(lines, Clock(time.UnixMilli(r.CommitMS), t.Now)+": "+describeChange(*claim.Pause, t.Now))
+		}
+	}
+	if earlier > 0 {
+		lines = append(lines, "And "+Number(earlier)+" before those. The job "+ids.Pauses+" has all of them.")
+	}
+	return lines
 }

@@ -72,7 +72,7 @@ func (r *Release) add(t *Timeline, ending *history.Pause, others history.Pauses)
 
 // Text says whose pause a resume has ended, and what that releases.
 func (r Release) Text(ended *history.Pause) string {
-	text := Plain(ended.Target) + " is resumed. " + sentence(signed("It was paused", "", ended.Owners)) + " This releases "
+	text := withVerb(ended.Target, "is", "are") + " resumed. " + sentence(signed("The pause was set", "", ended.Owners)) + " This releases "
 	switch {
 	case r.isPartial:
 		text += "at least " + Requests(r.requests) + ", but not all could be counted."

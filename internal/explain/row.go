@@ -9,6 +9,7 @@ import (
 	"github.com/intentlog/intentlog/internal/decide"
 	"github.com/intentlog/intentlog/internal/headers"
 	"github.com/intentlog/intentlog/internal/history"
+	"github.com/intentlog/intentlog/internal/ids"
 	"github.com/intentlog/intentlog/internal/ready"
 	"github.com/intentlog/intentlog/receipt"
 )
@@ -30,12 +31,22 @@ type Row struct {
 	Decided       string // describes Decision
 }
 
+// request returns the action whose values a row shows, or nil if the row is about a whole job. A
+// damaged job has no other rows, so it shows what is known.
+func (t *Timeline) request() *history.Action {
+	isBetweenActions := t.Err == nil && t.Job.Open() == nil && t.Job.Urgent() == nil
+	if t.subject == nil && (isBetweenActions || t.decision != nil) {
+		return nil
+	}
+	return t.Subject()
+}
+
 // RowOf summarizes a row. If hide is true, it omits values from the body and the message of a hold.
 func RowOf(t *Timeline, hide bool) Row {
 	row := Row{Job: Plain(t.ID), State: t.State(), Title: "Job " + Plain(t.ID), Route: "no request yet", Schedule: t.Schedule(), Decision: t.Decision()}
 
 	sinceMS := t.Job.FirstMS
-	if a := t.Subject(); a != nil {
+	if a := t.request(); a != nil {
 		in := RequestOf(a).Intent
 		sinceMS = a.EmittedMS
 		var fields []Field
@@ -53,6 +64,9 @@ func RowOf(t *Timeline, hide bool) Row {
 		row.Party = Field{Line(party.Name, 40), Line(party.Value, 80)}
 		sum := amountOf(fields)
 		row.Amount = Field{Line(sum.Name, 40), Line(sum.String(), 30)}
+	} else if n := len(t.Job.Actions); n > 0 {
+		row.Title = lastRequestTitle(&t.Job.Actions[n-1], hide)
+		row.Route = "the whole job"
 	}
 	row.Found = t.foundFields()
 	if t.subject != nil {
@@ -71,7 +85,7 @@ func RowOf(t *Timeline, hide bool) Row {
 	}
 	if failure := t.Failure(); failure != "" && failure != noFailure {
 		row.Failure = failure
-		if !hide {
+		if !hide && !t.isSuperseded() {
 			row.Message = shortMessage(t.Subject(), failure)
 		} else {
 			row.Message = ownWords(&t.Subject().Hold)
@@ -88,12 +102,30 @@ func RowOf(t *Timeline, hide bool) Row {
 	return row
 }
 
-// referenceOf returns the service's ID for an action's effect or object, or "". a may be nil.
-func referenceOf(a *history.Action) string {
-	if a == nil {
-		return ""
+// lastRequestTitle returns the title of a job's row, which helps to recognize the job.
+func lastRequestTitle(a *history.Action, hide bool) string {
+	_, name := ids.Split(a.ID)
+	title := "Last request: " + Plain(name)
+	if hide {
+		return title
 	}
-	return cmp.Or(a.OperatorReference, a.Reference, a.Hold.Reference)
+
+	if sum := amountOf(rawFields(RequestOf(a).Intent)); sum.Value != "" {
+		title += " · " + Line(sum.Name, 40) + " " + Line(sum.String(), 30)
+	}
+	return title
+}
+
+// reference returns the service's ID for the effect or the object of the row's request, or "".
+func (t *Timeline) reference() string {
+	switch a := t.request(); {
+	case a == nil:
+		return ""
+	case t.isSuperseded():
+		return t.decision.Reference
+	default:
+		return cmp.Or(a.OperatorReference, a.Reference, a.Hold.Reference)
+	}
 }
 
 // foundFields returns what tells a search's result from the others: its reference, and the values
@@ -103,7 +135,7 @@ func (t *Timeline) foundFields() (fields []Field) {
 		return nil
 	}
 
-	reference := Field{"reference", Line(headers.Redact(referenceOf(t.subject)), 100)}
+	reference := Field{"reference", Line(headers.Redact(t.reference()), 100)}
 	if reference.Value != "" && !slices.Contains(t.finding.values, reference) {
 		fields = append(fields, reference)
 	}

@@ -2,7 +2,6 @@ package webui
 
 import (
 	"net/http"
-	"slices"
 
 	"github.com/intentlog/intentlog/internal/explain"
 	"github.com/intentlog/intentlog/store"
@@ -25,14 +24,7 @@ func (srv *server) showOverview(w http.ResponseWriter, r *http.Request, f pauseF
 		return err
 	}
 
-	// The page that follows a pause checks the name that the operator has typed.
 	pauses := o.Pauses("")
-	if target := r.URL.Query().Get("paused"); slices.ContainsFunc(pauses, func(p explain.Pause) bool { return p.Target == target }) {
-		liftDeadline(w)
-		if warning, _ := o.MissesEveryTarget(ctx, srv.log, target); warning != "" { // The pause holds even after an error.
-			warnings = slices.Insert(warnings, 0, warning)
-		}
-	}
 
 	// If there are only a few holds, list each of them below its group.
 	const few = 50

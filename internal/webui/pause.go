@@ -3,7 +3,6 @@ package webui
 import (
 	"context"
 	"net/http"
-	"net/url"
 
 	"github.com/intentlog/intentlog/internal/engine"
 	"github.com/intentlog/intentlog/internal/explain"
@@ -43,7 +42,7 @@ func (srv *server) pause(w http.ResponseWriter, r *http.Request, common form) er
 	if err := engine.New(srv.log, engine.Options{}).Pause(ctx, f.Target, signature.By, signature.Why, end); err != nil {
 		return &problem{http.StatusServiceUnavailable, "The pause may not hold", "Go back and submit it again, which is safe. The error was: " + explain.Line(err.Error(), 500)}
 	}
-	redirect(w, "./?"+url.Values{"paused": {f.Target}}.Encode())
+	redirect(w, "./")
 	return nil
 }
 

@@ -30,10 +30,11 @@ func TestPauseAndResume(t *testing.T) {
 		status, _ = pause(" bank ", "<b>wrong</b> prices", "")
 		require.Equal(t, http.StatusSeeOther, status)
 
-		_, first := ask(t, w, "/?paused=bank", nil)
+		_, first := ask(t, w, "/", nil)
 		require.Contains(t, first, "<h1>Sending is paused</h1>")
 		require.Contains(t, first, "bank is paused by ada since 00:00 UTC: &lt;b&gt;wrong&lt;/b&gt; prices. 1 job waits for it.")
 		require.NotContains(t, first, "warning")
+		require.NotContains(t, first, "Is the name right?")
 		_, page = askWith(t, w, webui.Options{User: func(*http.Request) string { return "" }}, "/", nil)
 		require.Contains(t, page, "bank is paused by ada")
 		require.NotContains(t, page, "<button")
@@ -54,11 +55,12 @@ func TestPauseAndResume(t *testing.T) {
 		status, next := ask(t, w, "/resume", formOf(page))
 		require.Equal(t, http.StatusSeeOther, status)
 		_, page = ask(t, w, strings.TrimPrefix(next, "."), nil)
-		require.Contains(t, page, "It was paused by ada: another bug; also by bob: &lt;i&gt;. This releases 1 request. By action: charge (1).")
+		require.Contains(t, page, "The pause was set by ada: another bug; also by bob: &lt;i&gt;. This releases 1 request. By action: charge (1).")
 		require.NotContains(t, page, "is paused")
 
 		pause("bnak", "wrong prices", "4h")
-		_, page = ask(t, w, "/?paused=bnak", nil)
-		require.Contains(t, page, "THIS PAUSE STOPS NOTHING")
+		time.Sleep(time.Hour)
+		_, page = ask(t, w, "/", nil)
+		require.Contains(t, page, "No open job is at this target. Is the name right?")
 	})
 }

@@ -47,7 +47,7 @@ func TestStopBadRelease(t *testing.T) {
 		require.NoError(t, d.worker.Enqueue(t.Context(), "return", "refund", intent.POST("bank", "/", nil)))
 
 		do(t, d.ctx, chromedp.Navigate(d.page))
-		require.Regexp(t, `\* is paused by ada since .*: wrong prices\. 6 jobs wait for it\.`, d.text())
+		require.Regexp(t, `All targets are paused by ada since .*: wrong prices\. 6 jobs wait for it\.`, d.text())
 		picture(t, d.ctx, "paused")
 
 		do(t, d.ctx, chromedp.Navigate(d.page+"list?state=active&action=invoice&since=1h"))
@@ -65,7 +65,8 @@ func TestStopBadRelease(t *testing.T) {
 		do(t, d.ctx, chromedp.Navigate(d.page))
 		require.Zero(t, refunds.Load())
 		require.EqualValues(t, http.StatusOK, submit(t, d.ctx, ".paused button"))
-		require.NotContains(t, d.text(), "is paused")
+		require.NotContains(t, d.text(), "are paused")
+		require.Contains(t, d.text(), "All targets are resumed. The pause was set by ada: wrong prices. This releases 1 request. By action: refund (1).")
 
 		_, err := d.worker.RunOnce(t.Context())
 		require.NoError(t, err)
