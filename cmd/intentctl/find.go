@@ -28,7 +28,11 @@ func findCommand(t *tool) *cobra.Command {
 		Short: "Search for requests by customer, amount, operator or any other text",
 		Long: `Search IDs, requests, responses and operators' decisions for TEXT. A request is found if one
 of its values has the text, or if each word is in one of them. Case, accents, spaces and punctuation
-don't matter, but a short number isn't found inside a longer one. Holds come first, then whole values.
+don't matter, but a short number isn't found inside a longer one. An amount finds the same number in
+any spelling, and a word may be the name of the field that has another, as in "invoice 41007".
+
+Holds come first, then whole values. Last come matches of only some digits of a number, or of digits
+that are grouped otherwise. Up to ten near misses follow, which aren't counted or exported.
 
 Unlike list, this command includes jobs that have ended. It prints one row for each request, and then
 counts them by state. It exits with status 1 if it runs out of time.
@@ -104,6 +108,10 @@ func (f *finder) print(ctx context.Context, log store.WorkerStore, s explain.Sea
 	f.printf("%s\n", found.Summary())
 	if found.Matches > 0 {
 		f.printf("%s.\n", found.Counts())
+	}
+	if len(found.Near) > 0 {
+		f.printf("\nNear misses, which aren't counted or exported:\n")
+		printRows(f.tool, found.Near)
 	}
 
 	switch {

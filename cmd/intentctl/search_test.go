@@ -65,7 +65,7 @@ func TestSearchFindsOnlyValues(t *testing.T) {
 			"604800000":              nil, // the pending action's limit_ms
 			"ade":                    nil,
 			"INV-20817":              {"pay similar"},
-			"DE89370400440532013000": {"upload part"},
+			"DE89370400440532013000": {"upload digits"},
 			"März #5":                {"upload exact"},
 		} {
 			require.Equal(t, want, o.export("action match", "find", text), text)

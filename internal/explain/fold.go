@@ -1,7 +1,9 @@
 package explain
 
 import (
+	"bytes"
 	"html"
+	"iter"
 	"strconv"
 	"strings"
 	"unicode"
@@ -71,6 +73,19 @@ func (f *folded) set(text string) {
 	}
 	f.chars = chars
 	f.isBreak = breaks
+}
+
+// indexes returns each position at which the folded text has some characters.
+func (f *folded) indexes(chars []byte) iter.Seq[int] {
+	return func(yield func(int) bool) {
+		for from := 0; ; from++ {
+			i := bytes.Index(f.chars[from:], chars)
+			from += i
+			if i < 0 || !yield(from) {
+				return
+			}
+		}
+	}
 }
 
 // foldCase returns text in a form in which neither case nor the encoding of accents matters.

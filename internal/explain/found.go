@@ -15,7 +15,8 @@ import (
 
 // Found is the result of a search.
 type Found struct {
-	Rows     []*Timeline // holds first, then the best matches, then the latest
+	Rows     []*Timeline // holds first, then the best matches, then the latest; see [Found.trim]
+	Near     []*Timeline // the best near misses, which aren't among the Matches
 	Bulk     []*Bulk     // bulk decisions, of which Rows lists only a few requests each
 	Matches  int         // including those beyond the limit
 	Searched int         // number of jobs
@@ -24,6 +25,7 @@ type Found struct {
 	search Search
 	limit  int
 	hits   []hit
+	near   nearMisses
 	words  int            // how many of the matches have only scattered words
 	counts map[string]int // by state or, for decisions, by what they did
 	bulk   map[Ruling]*Bulk
@@ -62,7 +64,7 @@ func (s Search) Run(ctx context.Context, log store.WorkerStore, limit int, progr
 			return next()
 		})
 	} else {
-		err = s.scan(ctx, log, func(t *Timeline, hits []hit) error {
+		err = s.scan(ctx, log, &f.near, func(t *Timeline, hits []hit) error {
 			for _, h := range hits {
 				if f.Matches < maxEarly {
 					early = append(early, h.row(t))
@@ -125,13 +127,17 @@ func (f *Found) fold(d *Decision) bool {
 	return b.N > shown
 }
 
-// trim sorts the hits, and drops those beyond the limit.
+// trim sorts the hits, and drops those beyond the limit. A match of digits is often a stranger's, so
+// it comes last even if it is a hold.
 func (f *Found) trim() {
-	urgency := func(h hit) int {
+	urgency := func(h hit) (n int) {
 		if h.state == OnHold && h.decision == "" {
-			return 1
+			n++
 		}
-		return 0
+		if h.match > digitsMatch {
+			n += 2
+		}
+		return n
 	}
 	slices.SortStableFunc(f.hits, func(a, b hit) int {
 		return cmp.Or(cmp.Compare(urgency(b), urgency(a)), cmp.Compare(b.match, a.match), cmp.Compare(b.ms, a.ms), cmp.Compare(a.job, b.job))
@@ -143,7 +149,7 @@ func (f *Found) trim() {
 func (f *Found) finish(ctx context.Context, log store.WorkerStore) {
 	f.trim()
 	jobs := map[string]*Timeline{}
-	for _, h := range f.hits {
+	for _, h := range slices.Concat(f.hits, f.near.hits) {
 		jobs[h.job] = nil
 	}
 	for _, t := range ReadAll(ctx, log, slices.Collect(maps.Keys(jobs))...) {
@@ -152,6 +158,9 @@ func (f *Found) finish(ctx context.Context, log store.WorkerStore) {
 
 	for _, h := range f.hits {
 		f.Rows = append(f.Rows, h.row(jobs[h.job]))
+	}
+	for _, h := range f.near.hits {
+		f.Near = append(f.Near, h.row(jobs[h.job]))
 	}
 	slices.SortFunc(f.Bulk, func(a, b *Bulk) int { return b.At.Compare(a.At) })
 }

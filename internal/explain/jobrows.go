@@ -1,9 +1,6 @@
 package explain
 
-import (
-	"cmp"
-	"slices"
-)
+import "slices"
 
 // findsJobs reports whether the search asks what has become of jobs' functions. The actions of such
 // a job are all done or refused, so a row for each would neither show nor count that state.
@@ -15,7 +12,7 @@ func (s Search) perJob(hits []hit) []hit {
 		return hits
 	}
 
-	best := slices.MaxFunc(hits, func(a, b hit) int { return cmp.Compare(a.match, b.match) })
+	best := slices.MaxFunc(hits, func(a, b hit) int { return a.compare(b.finding) })
 	best.action = ""
 	best.state = s.State
 	return []hit{best}

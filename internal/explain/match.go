@@ -1,6 +1,7 @@
 package explain
 
 import (
+	"cmp"
 	"iter"
 	"regexp"
 	"slices"
@@ -14,47 +15,76 @@ import (
 type match uint8
 
 const (
-	noMatch    match = iota
-	wordsMatch       // each word is in some value
-	partMatch        // the text is in one value
-	wholeMatch       // it is all of a value, apart from its spelling
-	exactMatch       // it is all of a value, apart from case
+	noMatch     match = iota
+	buriedMatch       // like nearMatch, but in the middle of the number, or grouped otherwise
+	nearMatch         // the text is inside a longer number or, in a finding, any near miss
+	digitsMatch       // it begins or ends inside a number, or groups its digits otherwise
+	wordsMatch        // each word is in some value
+	partMatch         // the text is in one value
+	wholeMatch        // it is all of a value, apart from its spelling
+	amountMatch       // it is the same number as a value
+	exactMatch        // it is all of a value, apart from case
 )
 
+// isFound reports whether a request with this match is counted and exported.
+func (m match) isFound() bool { return m >= digitsMatch }
+
 // matchNames has the values of an export's column match.
-var matchNames = [...]string{wordsMatch: "words", partMatch: "part", wholeMatch: "similar", exactMatch: "exact"}
+var matchNames = [...]string{
+	digitsMatch: "digits", wordsMatch: "words", partMatch: "part", wholeMatch: "similar", amountMatch: "similar", exactMatch: "exact",
+}
 
 // A finding says how well a request matches, and in which of its values.
 type finding struct {
 	match
 	values []Field // shortened for display
+
+	// These are set only for a near miss.
+	distance int     // see [matcher.distance]
+	faults   []Field // why it isn't found
+}
+
+// compare returns a positive number if f is better than other, and a negative one if it is worse.
+func (f finding) compare(other finding) int {
+	return cmp.Or(cmp.Compare(f.match, other.match), cmp.Compare(other.distance, f.distance))
 }
 
 // matcher looks for one text in many requests. It is not safe for concurrent use.
 type matcher struct {
 	phrase *term
-	words  []*term // empty unless there are several
+	words  []*term     // empty unless there are several
+	near   *nearMisses // those so far, which a further one must beat
 
 	buffer folded
-	seen   []bool // for each of the words
+	// The best matches in the raw events of a job so far. Those of words begin as labeled, because
+	// the events needn't have a name that the search gives to a value.
+	seenPhrase    match
+	seen, labeled []match
 }
 
 // newMatcher returns nil for an empty text, which matches everything.
-func newMatcher(text string) *matcher {
+func newMatcher(text string, near *nearMisses) *matcher {
 	text = Trim(text)
 	if text == "" {
 		return nil
 	}
 
-	m := &matcher{phrase: newTerm(text)}
+	m := &matcher{phrase: newTerm(text), near: near}
 	if words := strings.Fields(text); len(words) > 1 {
 		for _, word := range words {
-			if t := newTerm(word); len(t.pieces) > 0 { // "Okafor & Sons" needs no &.
+			if t := newTerm(word); len(t.variants) > 0 { // "Okafor & Sons" needs no &.
 				m.words = append(m.words, t)
 			}
 		}
 	}
-	m.seen = make([]bool, len(m.words))
+
+	m.seen = make([]match, len(m.words))
+	m.labeled = make([]match, len(m.words))
+	for i, word := range m.words {
+		if word.names(labels) {
+			m.labeled[i] = wordsMatch
+		}
+	}
 	return m
 }
 
@@ -65,7 +95,8 @@ const maxEscapes = 3
 // text in the raw events, where it is found wherever it is in a value, and in the log's own keys and
 // numbers too.
 func (m *matcher) mayMatch(h *store.History) bool {
-	clear(m.seen)
+	m.seenPhrase = noMatch
+	copy(m.seen, m.labeled)
 	if m.isInID(h.Job) {
 		return true
 	}
@@ -78,7 +109,7 @@ func (m *matcher) mayMatch(h *store.History) bool {
 			return true
 		}
 	}
-	return false
+	return m.distance(m.seenPhrase, m.seen) < m.near.reach()
 }
 
 // isEncoded reports whether an event may have a value that no search of its text would find.
@@ -88,7 +119,9 @@ func isEncoded(detail string) bool {
 
 func (m *matcher) isInID(id string) bool {
 	for i, word := range m.words {
-		m.seen[i] = m.seen[i] || word.isHashedIn(id)
+		if word.isHashedIn(id) {
+			m.seen[i] = wordsMatch
+		}
 	}
 	return m.phrase.isHashedIn(id) || m.isInRaw(id)
 }
@@ -98,9 +131,10 @@ func (m *matcher) isInRaw(text string) bool {
 	for range maxEscapes + 1 {
 		m.buffer.set(text)
 		for i, word := range m.words {
-			m.seen[i] = m.seen[i] || word.in(text, &m.buffer) != noMatch
+			m.seen[i] = m.see(word, text, m.seen[i])
 		}
-		if m.phrase.in(text, &m.buffer) != noMatch || (len(m.words) > 0 && !slices.Contains(m.seen, false)) {
+		m.seenPhrase = m.see(m.phrase, text, m.seenPhrase)
+		if m.seenPhrase.isFound() || (len(m.words) > 0 && slices.Min(m.seen).isFound()) {
 			return true
 		}
 
@@ -113,17 +147,36 @@ func (m *matcher) isInRaw(text string) bool {
 	return false
 }
 
-// find returns the best match in a request's IDs and values.
+// see returns the better of seen and a term's match in the raw text that is in the buffer. Only a
+// decoded value shows how well a term is found, so all that is found counts the same.
+func (m *matcher) see(t *term, text string, seen match) match {
+	if !seen.isFound() {
+		seen = max(seen, t.in(text, &m.buffer))
+	}
+	if seen.isFound() || t.amount.mayBeIn(&m.buffer) {
+		return wordsMatch
+	}
+	return seen
+}
+
+// find returns the best match in a request's IDs and values, which may be a near miss.
 func (m *matcher) find(ids []Field, values iter.Seq[Field]) (best finding) {
-	inWords := make([]*Field, len(m.words))
+	words := make([]match, len(m.words))
+	inWords := make([]Field, len(m.words))
 	visit := func(f Field, isID bool) {
 		if found, value := m.rate(m.phrase, f.Value, isID); found > best.match {
-			best = finding{found, []Field{m.excerpt(m.phrase, Field{f.Name, value})}}
+			best = finding{match: found, values: []Field{m.excerpt(m.phrase, found, Field{f.Name, value})}}
 		}
+
 		for i, word := range m.words {
-			if inWords[i] == nil && best.match == noMatch {
-				if found, value := m.rate(word, f.Value, isID); found != noMatch {
-					inWords[i] = new(m.excerpt(word, Field{f.Name, value}))
+			if best.match > wordsMatch || slices.Min(words) == wordsMatch {
+				return
+			}
+			found, value := m.rate(word, f.Value, isID)
+			for j, other := range m.words {
+				if min(found, wordsMatch) > words[j] && (j == i || other.names(f.Name)) {
+					words[j] = min(found, wordsMatch)
+					inWords[j] = m.excerpt(word, found, Field{f.Name, value})
 				}
 			}
 		}
@@ -139,15 +192,20 @@ func (m *matcher) find(ids []Field, values iter.Seq[Field]) (best finding) {
 		visit(f, false)
 	}
 
-	if best.match != noMatch || len(m.words) == 0 || slices.Contains(inWords, nil) {
-		return best
-	}
-	for _, f := range inWords {
-		if !slices.Contains(best.values, *f) {
-			best.values = append(best.values, *f)
+	var scattered finding
+	for i, f := range inWords {
+		if words[i] != noMatch && !slices.Contains(scattered.values, f) {
+			scattered.values = append(scattered.values, f)
 		}
+		scattered.match = slices.Min(words)
 	}
-	best.match = wordsMatch
+
+	switch {
+	case !best.isFound() && !scattered.isFound():
+		return m.nearMiss(best, scattered, words)
+	case scattered.match > best.match:
+		return scattered
+	}
 	return best
 }
 
@@ -167,8 +225,8 @@ func (m *matcher) rate(t *term, value string, isID bool) (best match, form strin
 	for range maxEscapes {
 		value = headers.Redact(value)
 		m.buffer.set(value)
-		found := t.in(value, &m.buffer)
-		if isWhole := found == wholeMatch || (found != noMatch && len(t.pieces) == 0); isWhole && foldCase(strings.TrimSpace(value)) == t.text {
+		found := t.byAmount(t.in(value, &m.buffer), value, &m.buffer)
+		if isWhole := found >= wholeMatch || (found != noMatch && len(t.variants) == 0); isWhole && foldCase(strings.TrimSpace(value)) == t.text {
 			return exactMatch, value
 		}
 		if found > best {
@@ -187,13 +245,13 @@ func (m *matcher) rate(t *term, value string, isID bool) (best match, form strin
 
 // excerpt shortens a field to the part of its value that has the term. The result shares no memory
 // with the job.
-func (m *matcher) excerpt(t *term, f Field) Field {
+func (m *matcher) excerpt(t *term, found match, f Field) Field {
 	const length = 100 // bytes
 	shown := f.Value
 	for start := 0; len(f.Value) > length && start < len(f.Value); start += length / 3 {
 		part := strings.ToValidUTF8(f.Value[start:min(start+length, len(f.Value))], "")
 		m.buffer.set(part)
-		if t.in(part, &m.buffer) != noMatch {
+		if t.in(part, &m.buffer) >= min(found, partMatch) {
 			shown = "…" + part + "…"
 			break
 		}

@@ -75,7 +75,7 @@ func (h *hit) row(t *Timeline) *Timeline {
 
 // Each calls fn for every result, without keeping them in memory.
 func (s Search) Each(ctx context.Context, log store.WorkerStore, fn func(*Timeline) error) error {
-	return s.scan(ctx, log, func(t *Timeline, hits []hit) error {
+	return s.scan(ctx, log, nil, func(t *Timeline, hits []hit) error {
 		for _, h := range hits {
 			if err := fn(h.row(t)); err != nil {
 				return err
@@ -85,10 +85,11 @@ func (s Search) Each(ctx context.Context, log store.WorkerStore, fn func(*Timeli
 	})
 }
 
-// scan calls fn for each job that it reads. The timeline is nil if there are no hits.
-func (s Search) scan(ctx context.Context, log store.WorkerStore, fn func(*Timeline, []hit) error) error {
+// scan calls fn for each job that it reads. The timeline is nil if there are no hits. Near
+// misses go to near instead, which may be nil.
+func (s Search) scan(ctx context.Context, log store.WorkerStore, near *nearMisses, fn func(*Timeline, []hit) error) error {
 	beats := ReadHeartbeats(ctx, log)
-	m := newMatcher(s.Text)
+	m := newMatcher(s.Text, near)
 	visit := func(h store.History) error {
 		isSelected := len(h.Records) > 0 && strings.Contains(h.Job, s.Job) && actionFilter{s.Action, s.Since}.mayMatch(h.Records)
 		if !isSelected || (m != nil && !m.mayMatch(&h)) {
@@ -100,7 +101,7 @@ func (s Search) scan(ctx context.Context, log store.WorkerStore, fn func(*Timeli
 			return fn(nil, nil)
 		}
 		t := beats.Timeline(h)
-		return fn(t, s.hits(t, findings))
+		return fn(t, near.take(s.hits(t, findings)))
 	}
 
 	if s.Decided.IsZero() || s.OpenOnly {
@@ -167,12 +168,22 @@ func (s Search) findingsIn(m *matcher, h *store.History) map[string]finding {
 	}
 
 	// A job's results often quote one of its requests, which doesn't make the others match.
-	if len(findings) == 0 {
-		if f := m.find([]Field{job}, valuesOf(byAction[""], s.Hide)); f.match != noMatch {
+	if !bestOf(findings).isFound() {
+		if f := m.find([]Field{job}, valuesOf(byAction[""], s.Hide)); f.compare(bestOf(findings)) > 0 {
 			findings[""] = f
 		}
 	}
 	return findings
+}
+
+// bestOf returns the best of a job's findings.
+func bestOf(findings map[string]finding) (best finding) {
+	for _, id := range slices.Sorted(maps.Keys(findings)) {
+		if findings[id].compare(best) > 0 {
+			best = findings[id]
+		}
+	}
+	return best
 }
 
 // hits returns the results in a job whose text matches.
@@ -212,14 +223,10 @@ func (s Search) hitOf(row *Timeline, findings map[string]finding) hit {
 		h.action = a.ID
 		h.ms = a.Recorded().UnixMilli()
 	}
-	if f, isFound := findings[h.action]; isFound {
+	if f := findings[h.action]; f.compare(h.finding) >= 0 && row.subject != nil {
 		h.finding = f
 	} else if row.subject == nil {
-		for _, action := range slices.Sorted(maps.Keys(findings)) {
-			if findings[action].match > h.match {
-				h.finding = findings[action]
-			}
-		}
+		h.finding = bestOf(findings)
 	}
 
 	var target string

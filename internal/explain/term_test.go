@@ -15,38 +15,38 @@ func TestTerm(t *testing.T) {
 		want        match
 	}{
 		{"tr_11", "TR_11", exactMatch},
-		{"tr_11", "tr_110", noMatch},
+		{"tr_11", "tr_110", nearMatch},
 		{"tr_11", "tr_211", noMatch},
 		{"tr 11", "tr_11", wholeMatch},
 		{"17.99", "1799", wholeMatch},
-		{"17.99", "1799123456", noMatch},
+		{"17.99", "1799123456", buriedMatch},
 		{"123", "INV-000123", partMatch},
-		{"123", "INV-100123", noMatch},
+		{"123", "INV-100123", nearMatch},
 		{"123", "000123", wholeMatch},
-		{"3957", "DE89370400440532013957", partMatch},
-		{"3957", "DE89 3704 0044 0532 0139 57", partMatch},
-		{"957", "DE89370400440532013957", noMatch},
+		{"3957", "DE89370400440532013957", digitsMatch},
+		{"3957", "DE89 3704 0044 0532 0139 57", digitsMatch},
+		{"957", "DE89370400440532013957", nearMatch},
 		{"INV-123", "invoice-000123", wholeMatch},
 		{"INV-0123", "acme/invoice-000123/pay", partMatch},
-		{"INV-123", "invoice-1230", noMatch},
+		{"INV-123", "invoice-1230", nearMatch},
 		{"INV-123", "reinvoice-123", noMatch},
 		{"INV-123", "invoice-paid-123", noMatch},
-		{"invoice-2081", "invoice-20817", noMatch},
+		{"invoice-2081", "invoice-20817", nearMatch},
 		{"voice-595", "invoice-595", partMatch},
-		{"DE89370400440532013000", "Pay to DE89 3704 0044 0532 0130 00, please", partMatch},
-		{"DE89 3704 0044 0532 0130 00", "Pay to DE89370400440532013000.", partMatch},
-		{"151 1234 5678", "+4915112345678", partMatch},
+		{"DE89370400440532013000", "Pay to DE89 3704 0044 0532 0130 00, please", digitsMatch},
+		{"DE89 3704 0044 0532 0130 00", "Pay to DE89370400440532013000.", digitsMatch},
+		{"151 1234 5678", "+4915112345678", digitsMatch},
 		{"01234567", "01234567-89ab-4def-8123-456789abcdef", partMatch},
-		{"a1b2c3d4", "a1b2c3d489ab4def8123456789abcdef", partMatch},
-		{"a1b2c34", "a1b2c34489ab4def8123456789abcdef", noMatch},
+		{"a1b2c3d4", "a1b2c3d489ab4def8123456789abcdef", digitsMatch},
+		{"a1b2c34", "a1b2c34489ab4def8123456789abcdef", nearMatch},
 		{"山田太郎", "山田 太郎 様", partMatch},
 		{"Sondergaard", "SØNDERGAARD", wholeMatch},
 		{"Jose\u0301", "JOSÉ", exactMatch},
-		{"１２３", "123", wholeMatch},
+		{"１２３", "123", amountMatch},
 		{"€", "5 €", partMatch},
 		{"token1", "https://a.example/?api_key=token1", noMatch},
 	} {
-		m := newMatcher(row.text)
+		m := newMatcher(row.text, nil)
 		got, _ := m.rate(m.phrase, row.value, false)
 		assert.Equal(t, row.want, got, "%q in %q", row.text, row.value)
 	}
@@ -59,17 +59,18 @@ func FuzzRawTextHasMatch(f *testing.F) {
 	f.Add("123", "a 123")
 	f.Add("Ørsted & 😀", "<Ørsted & 😀>")
 	f.Fuzz(func(t *testing.T, text, value string) {
-		m := newMatcher(text)
+		m := newMatcher(text, nil)
 		quoted, _ := json.Marshal(value)
-		if m == nil || len(m.phrase.pieces) == 0 || unescape(value) != value || json.Unmarshal(quoted, &value) != nil {
+		if m == nil || len(m.phrase.variants) == 0 || unescape(value) != value || json.Unmarshal(quoted, &value) != nil {
 			return
 		}
 
 		twice, _ := json.Marshal(string(quoted))
 		found, _ := m.rate(m.phrase, value, false)
 		for _, raw := range []string{string(quoted), string(twice), "a=" + url.QueryEscape(value)} {
+			m.seenPhrase = noMatch
 			clear(m.seen)
-			require.True(t, found == noMatch || m.isInRaw(raw), raw)
+			require.True(t, !found.isFound() || m.isInRaw(raw), raw)
 		}
 	})
 }

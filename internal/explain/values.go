@@ -25,6 +25,9 @@ import (
 // This file lists what a search looks at: the values that a program, a service or an operator has
 // supplied. The log's own keys and numbers aren't among them.
 
+// labels has every name that a search gives to an ID or a value that has none of its own.
+const labels = "job.action.target.method.path.key.reference.computation.decided by.why.message.response.result.body.comment"
+
 // valuesOf returns the values in some events. If hide is true, it leaves out bodies and the messages
 // of services.
 func valuesOf(records []*store.Record, hide bool) iter.Seq[Field] {

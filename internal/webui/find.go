@@ -21,7 +21,7 @@ type findView struct {
 	Progress iter.Seq[progress] // runs the search, and then sets the fields below
 
 	Summary, Counts, Error string
-	Rows                   []row
+	Rows, Near             []row
 	Bulk                   []*explain.Bulk
 }
 
@@ -112,6 +112,7 @@ func (srv *server) find(w http.ResponseWriter, r *http.Request) error {
 		}
 		if err == nil || found.Searched > 0 {
 			v.Rows = srv.rows(found.Rows)
+			v.Near = srv.rows(found.Near)
 			v.Bulk = found.Bulk
 			v.Summary = found.Summary()
 			v.Counts = found.Counts()
