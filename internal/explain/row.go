@@ -142,7 +142,7 @@ func (t *Timeline) foundFields() (fields []Field) {
 	for _, f := range t.finding.values {
 		fields = append(fields, Field{"found in " + f.Name, f.Value})
 	}
-	return fields
+	return append(fields, t.finding.faults...)
 }
 
 // ownWords returns the part of a hold's message that may be shown where payloads are hidden. It is
