@@ -143,8 +143,11 @@ func eachDecided(ctx context.Context, log store.WorkerStore, since time.Time, fn
 	return readErr
 }
 
-// findingsIn returns how each action of a job matches, by its ID. The entry for "" applies to the
-// job itself, and to all actions without one of their own. m may be nil.
+// ofGiveUp is the key of the finding in a job's give-up. It can't be an action's ID.
+const ofGiveUp = "give-up"
+
+// findingsIn returns how each action or decision of a job matches, by its ID. The entry for ""
+// applies to all that have no better one. m may be nil.
 func (s Search) findingsIn(m *matcher, h *store.History) map[string]finding {
 	if m == nil {
 		return map[string]finding{"": {match: exactMatch}}
@@ -155,23 +158,45 @@ func (s Search) findingsIn(m *matcher, h *store.History) map[string]finding {
 		byAction[r.ActionID] = append(byAction[r.ActionID], &h.Records[i])
 	}
 
-	job := Field{"job", h.Job}
 	findings := map[string]finding{}
-	for action, records := range byAction {
-		if action == "" {
-			continue
+	add := func(id, action string, records []*store.Record, toBeat finding) {
+		names := []Field{{"job", h.Job}}
+		if action != "" {
+			_, name := ids.Split(action)
+			names = append(names, Field{"action", name}, Field{"action", action})
 		}
-		_, name := ids.Split(action)
-		if f := m.find([]Field{job, {"action", name}, {"action", action}}, valuesOf(records, s.Hide)); f.match != noMatch {
-			findings[action] = f
+		if f := m.find(names, valuesOf(records, s.Hide)); f.compare(toBeat) > 0 {
+			findings[id] = f
+		}
+	}
+
+	if !s.Decided.IsZero() {
+		for i := range h.Records {
+			if d := decisionOf(&h.Records[i]); d != nil {
+				add(d.ID, d.Action, withoutOperators(byAction[d.Action], d.ID), finding{})
+			}
+		}
+		return findings
+	}
+
+	for action, records := range byAction {
+		if s.findsJobs() {
+			records = withoutOperators(records, "")
+		}
+		if action != "" {
+			add(action, action, records, finding{})
 		}
 	}
 
 	// A job's results often quote one of its requests, which doesn't make the others match.
-	if !bestOf(findings).isFound() {
-		if f := m.find([]Field{job}, valuesOf(byAction[""], s.Hide)); f.compare(bestOf(findings)) > 0 {
-			findings[""] = f
-		}
+	own := byAction[""]
+	if best := bestOf(findings); !best.isFound() {
+		add("", "", withoutOperators(own, ""), best)
+	}
+
+	// An operator's give-up is about none of the requests, so it finds the row of the job.
+	if best := bestOf(findings); !best.isFound() {
+		add(ofGiveUp, "", own, best)
 	}
 	return findings
 }
@@ -188,24 +213,39 @@ func bestOf(findings map[string]finding) (best finding) {
 
 // hits returns the results in a job whose text matches.
 func (s Search) hits(t *Timeline, findings map[string]finding) (hits []hit) {
-	if s.Decided.IsZero() {
-		for _, row := range t.Actions() {
-			if h := s.hitOf(row, findings); h.match != noMatch && s.isInPeriod(h.ms) {
-				hits = append(hits, h)
-			}
+	add := func(row *Timeline, d *Decision, f finding) {
+		if f.compare(findings[""]) < 0 {
+			f = findings[""]
 		}
-		return s.perJob(hits)
-	}
-
-	for _, d := range t.decided {
-		h := s.hitOf(t.For(t.Job.Action(d.Action)), findings)
-		h.decision = d.ID
-		h.ms = d.At.UnixMilli()
+		h := s.hitOf(row, f)
+		if d != nil {
+			h.decision = d.ID
+			h.ms = d.At.UnixMilli()
+		}
 		if h.match != noMatch && s.isInPeriod(h.ms) {
 			hits = append(hits, h)
 		}
 	}
-	return hits
+
+	if !s.Decided.IsZero() {
+		for _, d := range t.decided {
+			add(t.For(t.Job.Action(d.Action)), d, findings[d.ID])
+		}
+		return hits
+	}
+
+	rows := t.Actions()
+	if findings[ofGiveUp].match != noMatch && !s.findsJobs() {
+		rows = []*Timeline{t.For(nil)}
+	}
+	for _, row := range rows {
+		if row.subject == nil || findings[ofGiveUp].match != noMatch {
+			add(row, nil, bestOf(findings))
+		} else {
+			add(row, nil, findings[row.subject.ID])
+		}
+	}
+	return s.perJob(hits)
 }
 
 // isInPeriod reports whether the search covers the time of a request or, if it is for decisions, of
@@ -217,20 +257,16 @@ func (s Search) isInPeriod(ms int64) bool {
 
 // hitOf returns the hit for a row. Its match is noMatch if the search doesn't select the row,
 // whatever its time.
-func (s Search) hitOf(row *Timeline, findings map[string]finding) hit {
-	h := hit{job: row.ID, state: row.State(), ms: row.Job.FirstMS, finding: findings[""]}
+func (s Search) hitOf(row *Timeline, f finding) hit {
+	h := hit{job: row.ID, state: row.State(), ms: row.Job.FirstMS, finding: f}
 	if a := row.subject; a != nil {
 		h.action = a.ID
 		h.ms = a.Recorded().UnixMilli()
 	}
-	if f := findings[h.action]; f.compare(h.finding) >= 0 && row.subject != nil {
-		h.finding = f
-	} else if row.subject == nil {
-		h.finding = bestOf(findings)
-	}
 
+	// A give-up has no target. A damaged job is listed in place of its actions, so it has theirs.
 	var target string
-	if a := row.Subject(); a != nil {
+	if a := row.Subject(); a != nil && (row.subject != nil || row.Err != nil) {
 		target = a.Target()
 	}
 	hasState := s.State == "" || s.State == h.state || (isStateOfJobs(s.State) && s.State == row.JobState())
