@@ -63,7 +63,7 @@ func (d decimal) mayBeIn(f *folded) bool {
 		for isInNumber(f, end) && f.chars[end] == '0' {
 			end++
 		}
-		if !isInNumber(f, start) && !isInNumber(f, point) && !isInNumber(f, end) {
+		if f.isBreak[start] && f.endsWord(point) && f.endsWord(end) {
 			return true
 		}
 	}

@@ -75,6 +75,9 @@ func (f *folded) set(text string) {
 	f.isBreak = breaks
 }
 
+// endsWord reports whether a space, punctuation or the end of the text comes before a position.
+func (f *folded) endsWord(i int) bool { return i == len(f.chars) || f.isBreak[i] }
+
 // indexes returns each position at which the folded text has some characters.
 func (f *folded) indexes(chars []byte) iter.Seq[int] {
 	return func(yield func(int) bool) {

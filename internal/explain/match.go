@@ -92,8 +92,8 @@ func newMatcher(text string, near *nearMisses) *matcher {
 const maxEscapes = 3
 
 // mayMatch reports whether a job is worth decoding, which is comparatively slow. It looks for the
-// text in the raw events, where it is found wherever it is in a value, and in the log's own keys and
-// numbers too.
+// text in the raw events, where it is found wherever it is in a value, and in the log's own keys
+// too.
 func (m *matcher) mayMatch(h *store.History) bool {
 	m.seenPhrase = noMatch
 	copy(m.seen, m.labeled)
@@ -105,7 +105,13 @@ func (m *matcher) mayMatch(h *store.History) bool {
 		e := &h.Records[i].Event
 		switch {
 		case e.Type == store.Started:
-		case isEncoded(e.Detail), e.Type == store.ActionRequested && m.isInID(e.ActionID), m.isInRaw(e.Detail):
+		case isEncoded(e.Detail):
+			return true
+		case e.Type == store.ActionRequested:
+			if m.isInID(e.ActionID) || m.isInRaw(withoutVersion(e.Detail)) {
+				return true
+			}
+		case m.isInStrings(e.Detail):
 			return true
 		}
 	}
@@ -124,6 +130,31 @@ func (m *matcher) isInID(id string) bool {
 		}
 	}
 	return m.phrase.isHashedIn(id) || m.isInRaw(id)
+}
+
+// withoutVersion removes the version of its format from a request, where it would pass for an amount.
+func withoutVersion(request string) string {
+	if rest, hasHead := strings.CutPrefix(request, "intentlog/"); hasHead {
+		return strings.TrimLeft(rest, digits)
+	}
+	return request
+}
+
+// isInStrings is like isInRaw for an event in JSON, but skips its numbers, which are all the log's
+// own. Otherwise a search for 200.00 would decode every job with "code":200.
+func (m *matcher) isInStrings(detail string) bool {
+	for i := 2; i < len(detail)-1; i++ {
+		// Within a string, the quote would follow a backslash.
+		if detail[i] != ':' || detail[i-1] != '"' || foldedASCII[detail[i-2]] == 0 || !isDigit(detail[i+1]) {
+			continue
+		}
+		if m.isInRaw(detail[:i]) {
+			return true
+		}
+		detail = strings.TrimLeft(detail[i+1:], digits)
+		i = 1
+	}
+	return m.isInRaw(detail)
 }
 
 // isInRaw reports whether a text has the phrase, or the last of the words that weren't seen yet.

@@ -80,7 +80,7 @@ func (g generator) job(t *testing.T) *store.History {
 	require.NoError(t, err)
 
 	body, _ = g.body()
-	hold := history.Hold{Message: g.pick("", g.value()), Reference: g.pick("", g.value())}
+	hold := history.Hold{Message: g.pick("", ":", `a":`) + g.value(), Reference: g.pick("", g.value())}
 	hold.SetResponse(receipt.Response{StatusCode: 200, Body: []byte(body)})
 	response, err := history.Encode(hold)
 	require.NoError(t, err)

@@ -94,7 +94,7 @@ func (t *term) names(field string) bool {
 	for _, part := range (Field{Name: camelHump.ReplaceAllString(field, "$1 $2")}).path() {
 		f := fold(part)
 		for start := range f.indexes(word) {
-			if end := start + len(word); f.isBreak[start] && (end == len(f.chars) || f.isBreak[end]) {
+			if f.isBreak[start] && f.endsWord(start+len(word)) {
 				return true
 			}
 		}
