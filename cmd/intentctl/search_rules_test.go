@@ -145,16 +145,26 @@ func TestDecisionIsFoundByItsOwnWords(t *testing.T) {
 		o.post("twice", "pay", "/lose", `{"to":"Okafor"}`)
 		holds, err := o.Holds(t.Context())
 		require.NoError(t, err)
-		o.run(exitOK, "reject", holds[0].ID, "--by", "omar", "--why", "paid by cheque")
+		o.run(exitOK, "reject", holds[0].ID, "--by", "omar", "--why", "paid in cash")
 
 		for text, want := range map[string][]string{
-			"ines": {"retry"}, "statement": {"retry"}, "omar": {"reject"}, "cheque": {"reject"},
+			"ines": {"retry"}, "statement": {"retry"}, "omar": {"reject"}, "cash": {"reject"},
 			"okafor": {"retry", "reject"}, "okafor omar": {"reject"}, "ines omar": nil,
 		} {
 			assert.Equal(t, want, o.export("decision", "find", "--decided", "1h", text), text)
 			assert.Contains(t, o.page("/find?decided=1h&text="+url.QueryEscape(text)), fmt.Sprintf(": %d decision", len(want)), text)
 		}
 		assert.Equal(t, []string{"twice"}, o.export("job", "find", "ines"), "both decisions belong to the request")
+
+		// The holds around a stop repeat its author and reason.
+		o.post("stopped", "pay", "/lose", `{}`)
+		o.run(exitFailure, "cancel", "stopped", "pay", "--by", "lena", "--why", "wrong account")
+		holds, err = o.Holds(t.Context())
+		require.NoError(t, err)
+		o.run(exitOK, "reject", holds[0].ID, "--by", "omar", "--why", "never arrived")
+		for _, text := range []string{"lena", "wrong account"} {
+			assert.Equal(t, []string{"stop"}, o.export("decision", "find", "--decided", "1h", text), text)
+		}
 	})
 }
 

@@ -132,7 +132,7 @@ func (m *matcher) isInID(id string) bool {
 	return m.phrase.isHashedIn(id) || m.isInRaw(id)
 }
 
-// withoutVersion removes the version of its format from a request, where it would pass for an amount.
+// withoutVersion removes the number of a request's format, which would pass for an amount.
 func withoutVersion(request string) string {
 	if rest, hasHead := strings.CutPrefix(request, "intentlog/"); hasHead {
 		return strings.TrimLeft(rest, digits)

@@ -54,7 +54,8 @@ func (g generator) value() string {
 
 // body returns a document with two fields, and its type.
 func (g generator) body() (body, contentType string) {
-	first, second := g.pick("invoice", "invoiceNo", "Ørsted"), g.pick("amount", "no", "to")
+	first := g.pick("invoice", "invoiceNo", "Ørsted")
+	second := g.pick("amount", "no", "to")
 	object, _ := json.Marshal(map[string]any{first: g.value(), second: []any{g.value(), json.Number(g.pick("19.9", "1250", "1250.50", "200"))}})
 	nested, _ := json.Marshal(map[string]string{"doc": string(object)})
 
