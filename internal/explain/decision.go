@@ -151,7 +151,7 @@ func (t *Timeline) latestDecision() *Decision {
 // isSuperseded reports whether the row is about a decision that another one has followed. The
 // action's message and reference may then be the later operator's.
 func (t *Timeline) isSuperseded() bool {
-	return t.decision != nil && t.decision.ID != t.latestDecision().ID
+	return t.decision != nil && t.decision != t.latestDecision()
 }
 
 // DecisionByID returns the decision that an event records, or nil.

@@ -20,6 +20,8 @@ type findView struct {
 	Exact    *row               // the job whose ID is the text; nil if there is none
 	Progress iter.Seq[progress] // runs the search, and then sets the fields below
 
+	PauseChanges []string // in the period of a search for decisions
+
 	Summary, Counts, Error string
 	Rows, Near             []row
 	Bulk                   []*explain.Bulk
@@ -104,6 +106,9 @@ func (srv *server) find(w http.ResponseWriter, r *http.Request) error {
 
 	v.State = strings.ToLower(string(s.State))
 	v.Query = r.URL.Query()
+	if !s.Decided.IsZero() {
+		v.PauseChanges = s.PauseChanges(ctx, srv.log)
+	}
 	v.Progress = srv.withProgress(w, func(report func(progress)) {
 		defer srv.acquire(ctx)()
 		found, err := s.Run(ctx, srv.log, pageRows, func(n int, first []*explain.Timeline) { report(progress{n, srv.rows(first)}) })
