@@ -171,7 +171,7 @@ func TestBulkCommandsOnRenewedHolds(t *testing.T) {
 			m.send(receipt.ErrUnprocessed, jobs...)
 			m.run(t.Context(), exitOK, "retry old-1 --by bob --why urgent")
 
-			command := verb + " --reason throttled --older 1h"
+			command := verb + " --auto --reason throttled --older 1h"
 			dryRun := m.run(t.Context(), exitOK, command)
 			require.Contains(t, dryRun, "1 request, such as old-0")
 			time.Sleep(time.Hour)
@@ -213,7 +213,7 @@ func TestApprovalAfterResend(t *testing.T) {
 		letters := m.enqueue("letter", 1, "post")
 		m.send(receipt.ReasonTransport, letters...)
 		hold := m.holdOf("letter-0")
-		approved := "reject --target post" + goAhead(m.run(t.Context(), exitOK, "reject --target post"))
+		approved := "reject --target post --auto" + goAhead(m.run(t.Context(), exitOK, "reject --target post --auto"))
 
 		time.Sleep(time.Minute)
 		m.send(receipt.ReasonTransport, letters...)

@@ -42,12 +42,12 @@ If a job has recorded an action since an operator's decision, name the action, s
 To withdraw a batch, select its requests with a filter such as --action and --since. The command
 first does a dry run, and counts them by action. To cancel them, run it again with the --count and
 --until that it prints. Newer requests are left alone. Workers keep sending meanwhile, unless you use
-"intentctl pause" first, so the command says for how many it came too late. If more than --count
-match, it cancels nothing.
+"intentctl pause" first, so the command names those for which it came too late. In a very large log
+it gives up looking for them, and says so. If more than --count match, it cancels nothing.
 
 A job continues with its actions that don't match, and the dry run says which of those follow.`,
 		Example: `  intentctl cancel invoice-20817 payout --by ada --why "the customer changed their mind"
-  intentctl cancel --target mail --job newsletter-12/
+  intentctl cancel --target mail --job 'newsletter-12/*'
   intentctl cancel --action invoice --since "2026-12-28 14:05" --older "2026-12-28 14:40"`,
 		RunE: t.run(c.cancel),
 	}

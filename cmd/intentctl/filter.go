@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"strconv"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -15,11 +16,12 @@ import (
 type filter struct {
 	state, target, reason, failure, job, action string
 	since, older                                moment
+	auto                                        *bool // nil unless the flag is given
 }
 
 const (
 	targetUsage = "only this target or service (bank includes bank/tenant-17); end with * to match a prefix"
-	jobUsage    = "only jobs whose ID contains this text"
+	jobUsage    = "only jobs whose ID contains this text; end with * to match a prefix, as in '42/*'"
 	actionUsage = "only actions with this name, such as payout; end with * to match a prefix"
 	sinceUsage  = `only requests that were recorded since this age or time in UTC, such as 2h or "2026-12-28 14:05"`
 )
@@ -29,12 +31,22 @@ func (f *filter) register(cmd *cobra.Command) {
 	flags.Var(&once{text: &f.target}, "target", targetUsage)
 	flags.Var(&once{text: &f.reason}, "reason", "only requests that are held for this reason")
 	flags.Var(&once{text: &f.failure}, "failure", "only holds whose requests failed in this way, as shown by list: a status such as 503, or a word such as timeout")
+	flags.BoolFunc("auto", "only holds that may resolve automatically, or with --auto=false, only those that need a decision", f.setAuto)
 	flags.Var(&once{text: &f.job}, "job", jobUsage)
 	flags.Var(&once{text: &f.action, needsText: true}, "action", actionUsage)
 	flags.Var(&f.since, "since", sinceUsage)
 	flags.Var(&f.older, "older", "only requests that were recorded before this age or time, which is written as for --since")
 	complete(cmd, "reason", explain.HoldReasons()...)
 	complete(cmd, "failure", explain.FailureWords()...)
+}
+
+func (f *filter) setAuto(text string) error {
+	auto, err := strconv.ParseBool(text)
+	if err != nil {
+		return errors.New("use --auto or --auto=false")
+	}
+	f.auto = &auto
+	return nil
 }
 
 // once is a flag for a filter. A second value would silently replace the first, although the
@@ -67,7 +79,7 @@ func complete(cmd *cobra.Command, flag string, values ...string) {
 // query returns the filter as a query, along with an overview of the whole log. Ages count from
 // now. An unknown name is an error, because it would otherwise look like good news: nothing on hold.
 func (f *filter) query(ctx context.Context, log store.WorkerStore, now time.Time) (explain.Query, *explain.Overview, error) {
-	q, err := explain.Query{State: f.state, Target: f.target, Reason: f.reason, Failure: f.failure, Job: f.job, Action: f.action}.Clean()
+	q, err := explain.Query{State: f.state, Target: f.target, Reason: f.reason, Failure: f.failure, Auto: f.auto, Job: f.job, Action: f.action}.Clean()
 	if err == nil {
 		q, err = q.Within(explain.Period{Since: string(f.since), Older: string(f.older)}, now)
 	}
@@ -94,9 +106,9 @@ func nameError(err error) error {
 // checkExclusive returns an error unless the command has either arguments or a filter.
 func (f *filter) checkExclusive(args []string) error {
 	// A filter of blanks, as from an empty line of a file, must not select everything.
-	hasFilter := f.since+f.older != "" || explain.Trim(f.target+f.reason+f.failure+f.job+f.action) != ""
+	hasFilter := f.auto != nil || f.since+f.older != "" || explain.Trim(f.target+f.reason+f.failure+f.job+f.action) != ""
 	if hasFilter == (len(args) > 0) {
-		return usageErrorf("either name jobs, or use --target, --reason, --failure, --job, --action, --since or --older")
+		return usageErrorf("either name jobs, or use --target, --reason, --failure, --auto, --job, --action, --since or --older")
 	}
 	return nil
 }
@@ -117,7 +129,7 @@ func (f *filter) selectMatching(ctx context.Context, log store.WorkerStore, r ex
 	q.Seen = seen
 
 	// Unlike a verdict on a hold, a cancellation also applies to requests that are only queued.
-	if r.Verdict == explain.Cancel && q.Reason == "" && q.Failure == "" {
+	if r.Verdict == explain.Cancel && !q.NeedsHolds() {
 		q.State = explain.AnyState
 	}
 	if approved.count == 0 && r.Verdict != explain.CheckNow { // A check needs no approval.

@@ -97,7 +97,7 @@ func (l *lister) list(ctx context.Context, log store.WorkerStore) error {
 		matches, err = l.export(ctx, log, q)
 	case !isCounted(q) || l.largest:
 		matches, err = l.printTable(ctx, log, o, q)
-	case q.Indexed() || q.Target+q.Reason == "":
+	case q.Indexed() || (q.Target == "" && !q.NeedsHolds()):
 		matches = o.Jobs(q)
 		err = l.printGroups(ctx, log, o, q)
 	default: // A group has only the most urgent hold of each job, and the filter may select another.
@@ -187,8 +187,11 @@ func (l *lister) printGroups(ctx context.Context, log store.WorkerStore, o *expl
 // printTotals counts the jobs whose most urgent hold matches q, and those outside it.
 func (l *lister) printTotals(o *explain.Overview, q explain.Query) {
 	total := o.Jobs(q)
-	q.Auto = new(true)
-	auto := o.Jobs(q)
+	auto := 0
+	if q.Auto == nil || *q.Auto {
+		q.Auto = new(true)
+		auto = o.Jobs(q)
+	}
 
 	manual := explain.Count(total-auto, "job needs", "jobs need")
 	l.printf("%s a decision, %s may resolve automatically. %s\n", manual, explain.Number(auto), o.Unheld(q.Target))

@@ -40,9 +40,9 @@ func TestRejectAfterRetryUnderKey(t *testing.T) {
 
 		console := newTab(t, o.Log(), "ada")
 		hold := regexp.MustCompile(`, hold (\S+)`).FindStringSubmatch(o.say(exitOK, "trace by-hold"))[1]
-		approved := "reject --job by-filter" + goAhead(o.say(exitOK, "reject --job by-filter"))
+		approved := "reject --job by-filter --auto" + goAhead(o.say(exitOK, "reject --job by-filter --auto"))
 		onPage := fill(console.get("/job?id=on-page"), "reject", "")
-		inList := fill(console.get("/list?job=in-list"), "reject", "all")
+		inList := fill(console.get("/list?job=in-list&auto=true"), "reject", "all")
 		ticked := fill(console.get("/list?job=ticked"), "reject", "selected")
 		confirmed := fill(console.get("/job?id=confirmed"), "confirm", "")
 

@@ -49,6 +49,9 @@ with the --count and --until that it prints. Newer holds are left alone. The dry
 whether the requests failed in different ways, such as with a 503 or a broken connection. Use
 --failure to decide only those that failed in one way.
 
+A filter leaves the holds that could resolve automatically at the time of the dry run, and names them.
+To decide those, select them with --auto. A retry leaves only those whose requests may have arrived.
+
 With a filter or several names, a hold with the reason duplicate_effect or contradicted is left as it
 is, and named. Decide it by itself, or select it with --reason.`,
 			Example: "  intentctl " + d.decision + ` invoice-20817 --by ada --why "the statement of 17 December"` + "\n  intentctl " + d.decision + " --target mail --reason no_lookup",

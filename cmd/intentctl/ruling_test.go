@@ -17,6 +17,7 @@ import (
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
+	"github.com/intentlog/intentlog/internal/decide"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/test/testenv"
 	"github.com/intentlog/intentlog/receipt"
@@ -102,6 +103,7 @@ func (d *desk) work() {
 // fact is what is true of an action at one moment.
 type fact struct {
 	hold      string // empty unless it is held
+	auto      bool   // the hold may resolve automatically
 	arrived   int
 	decisions []string // each as "author verdict"
 }
@@ -118,7 +120,10 @@ func (d *desk) facts() map[string]fact {
 
 			var resolution history.Resolution
 			if r.Type == store.HoldUnknown {
+				var hold history.Hold
+				require.NoError(d.t, history.Decode(r.Detail, &hold))
 				f.hold = r.EventID
+				f.auto = decide.AutoResolves(hold.Reason, hold.Manual)
 			} else if r.Type == store.HoldResolved && history.Decode(r.Detail, &resolution) == nil && resolution.By != history.ByLookup {
 				f.decisions = append(f.decisions, resolution.By+" "+resolution.Decision)
 			}
@@ -138,11 +143,12 @@ type draft struct {
 func (d *desk) look() {
 	by := []string{"ada", "bob"}[d.random.IntN(2)]
 	verdict := []string{"confirm", "reject", "retry"}[d.random.IntN(3)]
-	job := append([]string{"", ""}, deskTargets...)[d.random.IntN(5)] // empty for all holds
+	job := append([]string{"", ""}, deskTargets...)[d.random.IntN(5)] // empty for many holds
+	auto := d.random.IntN(2) == 0                                     // which those are
 
 	next := draft{decision: by + " " + verdict, saw: map[string]fact{}}
 	for action, f := range d.facts() {
-		if f.hold != "" && strings.HasPrefix(action, job) {
+		if f.hold != "" && strings.HasPrefix(action, job) && (job != "" || f.auto == auto) {
 			next.saw[action] = f
 		}
 	}
@@ -151,20 +157,21 @@ func (d *desk) look() {
 	}
 
 	if d.random.IntN(2) == 0 {
-		next.send = d.prepareCommand(job, by, verdict)
+		next.send = d.prepareCommand(job, by, verdict, auto)
 	} else {
-		next.send = d.prepareForm(job, by, verdict)
+		next.send = d.prepareForm(job, by, verdict, auto)
 	}
 	d.drafts = append(d.drafts, next)
 }
 
-func (d *desk) prepareCommand(job, by, verdict string) func() string {
+func (d *desk) prepareCommand(job, by, verdict string, auto bool) func() string {
 	var what string
 	if job != "" {
 		what = d.holdOf(job)
 	} else {
-		_, approval, _ := strings.Cut(d.run(d.t.Context(), exitOK, verdict+" --target *"), "To go ahead, add:")
-		what = "--target * " + approval
+		what = fmt.Sprint("--target * --auto=", auto)
+		_, approval, _ := strings.Cut(d.run(d.t.Context(), exitOK, verdict+" "+what), "To go ahead, add:")
+		what += approval
 	}
 
 	return func() string {
@@ -174,11 +181,11 @@ func (d *desk) prepareCommand(job, by, verdict string) func() string {
 	}
 }
 
-func (d *desk) prepareForm(job, by, verdict string) func() string {
+func (d *desk) prepareForm(job, by, verdict string, auto bool) func() string {
 	var scope string
 	path := "/job?id=" + job
 	if job == "" {
-		path = "/list"
+		path = fmt.Sprint("/list?auto=", auto)
 		scope = []string{"all", "selected"}[d.random.IntN(2)]
 	}
 

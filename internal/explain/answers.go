@@ -63,6 +63,7 @@ func (as *Answers) add(id string, a Answer) {
 		as.Busy++
 	case Impossible:
 		as.Impossible++
+	case MayResolve: // Its sentence counts the names.
 	case Contradictory:
 		as.Contradictory++
 		kind = string(a.reason)
@@ -107,6 +108,16 @@ func (as *Answers) named(result Result, kind string) (names []string) {
 	return names
 }
 
+// skippedWith returns the IDs of all skipped requests and some others, sorted.
+func (as *Answers) skippedWith(others []string) []string {
+	names := slices.Clone(others)
+	for _, s := range as.skips {
+		names = append(names, s.id)
+	}
+	slices.Sort(names)
+	return names
+}
+
 // MaxNamed is the number of requests that one sentence names.
 const MaxNamed = 20
 
@@ -124,9 +135,9 @@ func affected(names []string, n int) string {
 	return text + "."
 }
 
-// explain returns a sentence for each reason why a ruling wasn't needed or came too late. missing
-// counts further requests that the operator saw, and that have ended since. ended names some of those.
-func (as *Answers) explain(missing int, ended []string) (sentences []string) {
+// explain returns a sentence for each reason why a ruling wasn't needed or came too late. It
+// includes the requests that had ended before the selection was made.
+func (as *Answers) explain(s *Selection) (sentences []string) {
 	if as.Yours > 0 {
 		sentences = append(sentences, "This decision was already saved for "+Requests(as.Yours)+".")
 	}
@@ -136,9 +147,13 @@ func (as *Answers) explain(missing int, ended []string) (sentences []string) {
 	}
 
 	again := as.Resent()
-	if n := as.Changed - len(again) + missing; n > 0 {
+	if n := as.Changed - len(again) + s.missing(); n > 0 {
 		sentences = append(sentences, Count(n, "request has", "requests have")+" ended, or may have reached the service, since you looked."+
-			affected(append(as.named(Changed, ""), ended...), n))
+			affected(append(as.named(Changed, ""), s.ended...), n))
+	}
+	if s.gaveUp {
+		sentences = append(sentences, "The search for requests that have ended since you looked gave up before the end of the log, so some may not be named. "+
+			"To see what was sent, use find with the same filter, and export the result.")
 	}
 	if n := len(again); n > 0 {
 		sentences = append(sentences, Count(n, "request was", "requests were")+" sent again since you looked, and may have taken effect."+
@@ -154,6 +169,11 @@ func (as *Answers) explain(missing int, ended []string) (sentences []string) {
 func (as *Answers) leftOut(verdict string) (notes []string) {
 	for _, left := range as.Left() {
 		notes = append(notes, left.Text+" Review each by itself, or filter by the reason "+string(left.Reason)+".")
+	}
+
+	if names := as.named(MayResolve, ""); names != nil {
+		notes = append(notes, Count(len(names), "request is", "requests are")+" left to the workers, and may resolve automatically. "+
+			"To decide such holds anyway, filter by --auto, or in the console by “Waiting for”."+affected(names, len(names)))
 	}
 
 	names := affected(as.named(Impossible, ""), as.Impossible)

@@ -61,7 +61,7 @@ func (q Query) Select(ctx context.Context, log store.WorkerStore, r Ruling, expe
 		return b.Selection, err
 	}
 	return b.Selection, eachDecided(ctx, log, q.Seen, func(h store.History) error {
-		if b.visited[h.Job] || !strings.Contains(h.Job, q.Job) {
+		if b.visited[h.Job] || !jobPattern(q.Job).matches(h.Job) {
 			return nil
 		}
 		return b.visit(NewTimeline(h))
@@ -79,18 +79,28 @@ func (s *Selection) Approve(n int) bool {
 	return left == n || (s.Verdict == Cancel && left > 0 && left < n)
 }
 
-// missing returns how many of the approved requests had ended before the selection was made.
+// missing returns how many of the batch's requests had ended before the selection was made.
 func (s *Selection) missing() int {
-	return max(s.approved-s.Ready()-s.Yours-s.Theirs()-s.Changed, 0)
+	return max(s.approved-s.Ready()-s.Yours-s.Theirs()-s.Changed, len(s.ended))
 }
 
-// News says what has become of the approved requests on which the ruling doesn't land.
-func (s *Selection) News() []string { return s.explain(s.missing(), s.ended) }
+// News says what has become of the approved requests on which the ruling doesn't land. It is
+// shown in place of a [Tally], so for a cancellation it names them all, as that would.
+func (s *Selection) News() []string {
+	news := s.explain(s)
+	if skipped := s.skippedWith(s.ended); s.Verdict == Cancel && len(skipped) > MaxNamed {
+		news = append(news, "Skipped: "+Plain(strings.Join(skipped, ", "))+".")
+	}
+	return news
+}
 
-// NameEnded looks for the approved requests whose jobs had ended before the selection was made, so
+// NameEnded looks for the batch's requests whose jobs had ended before the selection was made, so
 // that [Selection.News] can name them. No index has such jobs, so it gives up in a very large log.
+//
+// The approved number doesn't say how many there are. A dry run misses the requests that a worker
+// completes while it is counting, and whoever cancels a batch must learn of those too.
 func (s *Selection) NameEnded(ctx context.Context, log store.WorkerStore) {
-	if s.visited == nil || s.missing() == 0 {
+	if s.visited == nil || (s.missing() == 0 && s.Verdict != Cancel) {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
@@ -98,17 +108,20 @@ func (s *Selection) NameEnded(ctx context.Context, log store.WorkerStore) {
 
 	q := s.query
 	b := q.newBatch(s.Ruling)
-	_ = ViewEach(ctx, log, true, func(h store.History) error { // Those that aren't found are still counted.
+	err := ViewEach(ctx, log, true, func(h store.History) error {
 		n := len(h.Records)
-		if n == 0 || h.Records[n-1].CommitMS <= q.Seen.UnixMilli() || s.visited[h.Job] || !strings.Contains(h.Job, q.Job) {
+		if n == 0 || h.Records[n-1].CommitMS <= q.Seen.UnixMilli() || s.visited[h.Job] || !jobPattern(q.Job).matches(h.Job) {
 			return nil
 		}
-		if err := b.visit(NewTimeline(h)); err != nil || b.Changed < s.missing() {
-			return err
-		}
-		return errEnough
+		return b.visit(NewTimeline(h))
 	})
-	s.ended = b.named(Changed, "")
+	s.gaveUp = err != nil
+
+	var missed []string // They were between two states when the selection was made.
+	for _, r := range b.ready {
+		missed = append(missed, r.id())
+	}
+	s.ended = b.skippedWith(missed)
 }
 
 // batch collects the requests that matched a query at the time when the operator looked.
@@ -123,7 +136,13 @@ func (q Query) newBatch(r Ruling) *batch {
 // visitOthers visits the open jobs that don't match the query now, but are worth reading.
 func (b *batch) visitOthers(ctx context.Context, log store.WorkerStore, isWorthReading func(store.Entry) bool) error {
 	q := b.query
-	wider := Query{State: AnyState, Target: q.Target, Job: q.Job, Action: q.Action, Since: q.Since, Before: q.Before}
+	wider := q
+	wider.State = AnyState
+	wider.Reason = ""
+	wider.Failure = ""
+	wider.Auto = nil
+	wider.After = Cursor{}
+
 	return wider.eachBatch(ctx, log, func(entries []store.Entry) error {
 		entries = slices.DeleteFunc(entries, func(e store.Entry) bool { return b.visited[e.Job] || e.Events <= eventsOfRequest || !isWorthReading(e) })
 		return eachRead(q.readEntries(ctx, log, entries), b.visit)
@@ -148,12 +167,25 @@ func (b *batch) visit(t *Timeline) error {
 	then := t.upTo(t.eventsAt(q.Seen))
 	var points []Point
 	for _, row := range q.rowsOf(then) {
-		// A contradiction that was left out is no part of the batch, even once somebody has closed it.
-		if a := row.subject; a != nil && (!b.leaves(a) || t.Job.Action(a.ID).Contradiction != nil) {
-			points = append(points, then.Current(row.subject.ID))
+		a := row.subject
+		switch {
+		case a == nil:
+		case b.leaves(a) && t.Job.Action(a.ID).Contradiction == nil:
+			// A contradiction that was left out is no part of the batch, even once somebody has closed it.
+		case q.resolving(then, a).LeftBy(b.Verdict) == 0:
+			points = append(points, then.Current(a.ID))
+		case t.Job.Action(a.ID).Status.Open():
+			b.Answers.add(a.ID, Answer{Result: MayResolve})
 		}
 	}
-	b.Add(t, points...)
+
+	for i, answer := range b.Add(t, points...) {
+		if answer.Result == Lands || answer.Result == Busy || answer.Result == Impossible {
+			r := q.resolving(then, then.Job.Action(points[i].Action))
+			b.Resolving.Holds += r.Holds
+			b.Resolving.InDoubt += r.InDoubt
+		}
+	}
 
 	if then != t && b.Verdict == Cancel {
 		for _, row := range q.rowsOf(t) {

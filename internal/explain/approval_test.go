@@ -54,7 +54,7 @@ func TestDryRunOnBusyLog(t *testing.T) {
 		for _, job := range []string{"plain", "late", "retried"} {
 			do(job)
 		}
-		q := explain.Query{Seen: time.Now()}
+		q := explain.Query{Auto: new(true), Seen: time.Now()}
 
 		// One is being retried just as the dry run looks, and another hold is too new for it.
 		time.Sleep(time.Millisecond)

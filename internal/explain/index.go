@@ -46,13 +46,17 @@ func (q Query) mayHide(e store.Entry) bool {
 // mayHaveRows reports whether a job is worth reading. A request is never recorded later than the
 // time in its entry.
 func (q Query) mayHaveRows(e store.Entry) bool {
+	if !jobPattern(q.Job).matches(e.Job) {
+		return false
+	}
 	return (q.matchesEntry(e) && !e.Since.Before(q.Since)) || q.mayHide(e)
 }
 
 // filter returns the part of the query that a store can evaluate. Stores can't match a prefix of a
-// target's name or tell whether a job's function is running, so the results must also pass matches.
+// target's name or a job's ID, or tell whether a job's function is running, so the results must also
+// pass mayHaveRows.
 func (q Query) filter() store.Filter {
-	f := store.Filter{Contains: q.Job, Until: q.Before, After: store.Entry{Job: q.After.job}}
+	f := store.Filter{Contains: jobPattern(q.Job).text(), Until: q.Before, After: store.Entry{Job: q.After.job}}
 	f.After.Since = q.After.since
 	switch {
 	case q.Indexed():

@@ -72,7 +72,7 @@ func (q Query) ReadsAll(largest bool) bool { return largest || q.Failure != "" |
 // number of jobs that it has passed.
 func (q Query) List(ctx context.Context, log store.WorkerStore, o *Overview, n int, largest bool, progress func(int)) (l *Listing, err error) {
 	var places []place
-	if q.Indexed() && !q.ReadsAll(largest) {
+	if q.Indexed() && !q.ReadsAll(largest) && !jobPattern(q.Job).isPrefix() { // A store can't count a prefix.
 		l, places, err = q.placeByIndex(ctx, log, o, n+1)
 	} else {
 		l, places, err = q.placeByScan(ctx, log, n+1, largest, progress)

@@ -31,6 +31,22 @@ func (q Query) Within(p Period, now time.Time) (Query, error) {
 	return q, errors.Join(sinceErr, olderErr)
 }
 
+// Period is the inverse of [Query.Within]. Both ends are times, so that a link or a form that has
+// them keeps selecting the same requests.
+func (q Query) Period() (p Period) {
+	format := func(at time.Time) string {
+		return strings.TrimSuffix(at.UTC().Format("2006-01-02 15:04:05.999999999"), ":00")
+	}
+
+	if !q.Since.IsZero() {
+		p.Since = format(q.Since)
+	}
+	if !q.Before.IsZero() { // Before is included, Older isn't, and the log counts milliseconds.
+		p.Older = format(q.Before.Truncate(time.Millisecond).Add(time.Millisecond))
+	}
+	return p
+}
+
 // IsMoment reports whether a text can be an end of a [Period].
 func IsMoment(text string) bool {
 	at, _ := parseMoment("", text, time.Now(), 0) // It is zero after an error.

@@ -29,7 +29,7 @@ type Query struct {
 
 	Reason string    // one of [HoldReasons]
 	Auto   *bool     // whether the hold may resolve automatically; nil selects both
-	Job    string    // a substring of the job ID
+	Job    string    // a part of the job ID, or its start if it ends in *
 	Action string    // the name of an action; a trailing * matches any rest
 	Since  time.Time // if set, only requests recorded at or after this time
 	Before time.Time // if set, only requests recorded at or before this time
@@ -59,9 +59,9 @@ func OpenStates() (names []string) {
 var shownAs = map[store.State]State{store.Active: InProgress, store.Held: OnHold, store.Pending: Pending, store.Waiting: Waiting}
 
 // Clean trims the query's texts, and accepts a state as it is displayed. It returns an error for an
-// unknown state, reason or failure. Such a query would match nothing, which an operator could
-// mistake for good news.
-func (q Query) Clean() (Query, error) {
+// unknown state, reason or failure, and for a job that can't exist. Such a query would match
+// nothing, which an operator could mistake for good news.
+func (q Query) Clean() (_ Query, err error) {
 	for _, text := range []*string{&q.State, &q.Target, &q.Reason, &q.Job, &q.Action, &q.Failure} {
 		*text = Trim(*text)
 	}
@@ -80,15 +80,18 @@ func (q Query) Clean() (Query, error) {
 		return q, fmt.Errorf("unknown state %.40q for an open job: use one of %s", q.State, strings.Join(OpenStates(), ", "))
 	case q.Reason != "" && !slices.Contains(HoldReasons(), q.Reason):
 		return q, fmt.Errorf("unknown reason %.40q for a hold: use one of %s", q.Reason, strings.Join(HoldReasons(), ", "))
-	case (q.Failure != "" || q.Reason != "" || q.Auto != nil) && !q.SelectsHolds():
-		return q, fmt.Errorf("only holds have a reason and a failure: leave those out, or the state %q", q.State)
+	case q.NeedsHolds() && !q.SelectsHolds():
+		return q, fmt.Errorf("only holds have a reason and a failure, and wait for an operator or a worker: leave those out, or the state %q", q.State)
 	case q.Action != "" && q.state() == store.Waiting:
 		return q, errors.New("a waiting job has no open action: leave out the action, or the state")
 	case q.Failure != "":
-		return q, checkFailure(q.Failure)
+		err = checkFailure(q.Failure)
 	}
-	return q, nil
+	return q, errors.Join(err, jobPattern(q.Job).check())
 }
+
+// NeedsHolds reports whether the query asks for something that only holds have.
+func (q Query) NeedsHolds() bool { return q.Reason != "" || q.Failure != "" || q.Auto != nil }
 
 // SelectsHolds reports whether the query selects held actions, and no others.
 func (q Query) SelectsHolds() bool { return q.State != AnyState && q.state() == store.Held }
@@ -153,16 +156,21 @@ func (q Query) matchesAction(t *Timeline, a *history.Action) bool {
 	g := store.Group{State: store.Active, Target: a.Target()}
 	switch hold := a.CurrentHold(); {
 	case hold != nil:
-		g = store.Group{State: store.Held, Target: g.Target, Reason: string(hold.Reason), Manual: hold.Manual}
-		if t.entry.State == store.Held && t.entry.Events == t.Job.Events && a == t.Subject() { // A worker can stop checking without an event.
-			g.Manual = t.entry.Due.IsZero()
-		}
+		g = store.Group{State: store.Held, Target: g.Target, Reason: string(hold.Reason), Manual: t.isManual(a)}
 	case a.Status == history.Pending:
 		g.State = store.Pending
 	case !a.Status.Open():
 		return false
 	}
 	return q.matches(g) && matchesName(q.Action, a.ID) && q.isInPeriod(a.Recorded())
+}
+
+// isManual reports whether workers have stopped checking a held action.
+func (t *Timeline) isManual(a *history.Action) bool {
+	if t.entry.State == store.Held && t.entry.Events == t.Job.Events && a == t.Subject() { // A worker can stop checking without an event.
+		return t.entry.Due.IsZero()
+	}
+	return a.CurrentHold().Manual
 }
 
 func (q Query) isInPeriod(recorded time.Time) bool {

@@ -26,6 +26,10 @@ type Selection struct {
 	Later Later        // what waits behind those
 	Newer int          // requests that could be canceled, but didn't match when the operator looked
 
+	// Resolving counts such holds among those for which the answer is Lands, Busy or Impossible. It
+	// tells a form that doesn't have its verdict yet how many each would leave.
+	Resolving Resolving
+
 	ready []selected // those of a job are adjacent, and in order
 	has   map[string]bool
 
@@ -42,6 +46,7 @@ type Selection struct {
 	keepsStops bool            // see [Query.KeepsStops]
 	approved   int             // see [Selection.Approve]
 	ended      []string        // see [Selection.NameEnded]
+	gaveUp     bool            // ended may be incomplete
 }
 
 // selected is a request on which a ruling lands. It is kept small, because a selection can contain

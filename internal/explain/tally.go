@@ -135,14 +135,7 @@ func (t *Tally) String() string {
 
 // Skipped returns the IDs of the requests that were skipped for any reason but an interruption, as
 // far as they are known.
-func (t *Tally) Skipped() []string {
-	names := slices.Clone(t.selection.ended)
-	for _, s := range t.skips {
-		names = append(names, s.id)
-	}
-	slices.Sort(names)
-	return names
-}
+func (t *Tally) Skipped() []string { return t.skippedWith(t.selection.ended) }
 
 // IsPartial reports whether any request was skipped, or may not have been saved.
 func (t *Tally) IsPartial() bool { return t.skipped()+len(t.failed) > 0 }
@@ -163,7 +156,7 @@ func (s *Selection) Delay() string {
 // Notes explains why any requests were left unchanged, and what happens next.
 func (t *Tally) Notes() []string {
 	s := t.selection
-	notes := append(t.explain(s.missing(), s.ended), t.leftOut(s.Verdict)...)
+	notes := append(t.explain(s), t.leftOut(s.Verdict)...)
 	if n := t.savedStops + t.yourStops; n > 0 {
 		notes = append(notes, Count(n, "stopped request", "stopped requests")+" may have reached the service, but won't be sent again. "+
 			"Each stays on hold until a lookup or an operator finds out whether it took effect.")

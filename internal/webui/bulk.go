@@ -1,6 +1,7 @@
 package webui
 
 import (
+	"cmp"
 	"context"
 	"iter"
 	"net/http"
@@ -77,7 +78,7 @@ func (srv *server) selectFromList(r *http.Request, f form) (q explain.Query, s *
 	expected := 0
 	if f.Decision != explain.CheckNow { // A check is harmless, even for a new hold.
 		q.Seen = time.UnixMilli(f.until)
-		expected = f.shown
+		expected = f.expected()
 	}
 	if f.Scope == scopeAll {
 		s, err = q.Select(r.Context(), srv.log, f.ruling(), expected)
@@ -116,32 +117,56 @@ func (srv *server) preview(ctx context.Context, v *listView) {
 	v.Batch = s
 	if !v.Form.isUnderWay() || v.Form.uncounted {
 		v.Shown = s.Ready() + s.Impossible
+		v.Resolving = s.Resolving
 	}
 }
 
-// remainders says how many requests of a batch are still open, whatever their state, and
-// including newer ones.
+// remainders says how many requests still match the filter of a batch, in each state that
+// [statesToCheck] returns.
 func (srv *server) remainders(ctx context.Context, batch explain.Query) (all []remainder) {
+	unknown := []remainder{{Text: "unknown, because the log could not be read"}}
 	o, err := explain.ReadOverview(ctx, srv.log)
-	for _, state := range []store.State{store.Active, store.Held, store.Pending} {
-		if err != nil {
-			break
-		}
+	if err != nil {
+		return unknown
+	}
 
-		q := o.Prepare(explain.Query{State: state.String(), Target: batch.Target, Job: batch.Job, Action: batch.Action, Since: batch.Since})
-		var l *explain.Listing
-		l, err = q.List(ctx, srv.log, o, 1, false, func(int) {})
-		if err == nil && l.Matches > 0 {
-			shown, _ := explain.ParseState(q.State)
-			all = append(all, remainder{explain.Requests(l.Matches) + " " + strings.ToLower(string(shown)), "list?" + valuesOf(q).Encode()})
+	states := statesToCheck(batch)
+	for _, state := range states {
+		q := o.Prepare(batch)
+		q.State = state
+		q.After = explain.Cursor{}
+		l, err := q.List(ctx, srv.log, o, 1, false, func(int) {})
+		if err != nil {
+			return unknown
+		}
+		if l.Matches > 0 {
+			all = append(all, remainder{explain.Requests(l.Matches) + " " + stateInWords(state), "list?" + valuesOf(q).Encode()})
 		}
 	}
 
 	switch {
-	case err != nil:
-		return []remainder{{Text: "unknown, because the log could not be read"}}
-	case len(all) == 0:
-		return []remainder{{Text: "nothing"}}
+	case len(all) > 0:
+		return all
+	case len(states) == 1:
+		return []remainder{{Text: "nothing " + stateInWords(states[0])}}
 	}
-	return all
+	return []remainder{{Text: "nothing"}}
+}
+
+// statesToCheck returns the states in which the rest of a batch can be found. In another state, a
+// filter for holds would have to lose a part, and one with nothing but the state would select the
+// whole log. Either would invite the operator to cancel requests that were never in the batch.
+func statesToCheck(batch explain.Query) []string {
+	filter := valuesOf(batch)
+	filter.Del("state")
+	if batch.NeedsHolds() || len(filter) == 0 {
+		return []string{batch.State}
+	}
+	return []string{store.Active.String(), store.Held.String(), store.Pending.String()}
+}
+
+// stateInWords returns the state of a query as part of a sentence, such as "on hold".
+func stateInWords(state string) string {
+	shown, _ := explain.ParseState(cmp.Or(state, store.Held.String()))
+	return strings.ToLower(string(shown))
 }

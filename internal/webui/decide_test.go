@@ -105,11 +105,11 @@ func TestDecideRiskOnLaterPage(t *testing.T) {
 		}
 		hold("bank", "last", "pay")
 		_, page := ask(t, w, "/list", nil)
-		status, page := ask(t, w, "/decide", formOf(page, "scope", "all", "decision", "retry"))
+		status, page := ask(t, w, "/decide", formOf(page, "scope", "all", "decision", "retry", "count", "90"))
 		require.Equal(t, http.StatusUnprocessableEntity, status)
 		require.Contains(t, page, "Bank is not known to detect duplicates")
-		_, page = ask(t, w, "/decide", formOf(page, "scope", "all", "decision", "retry"))
-		require.Contains(t, page, "101 decisions saved</h1>")
+		_, page = ask(t, w, "/decide", formOf(page, "scope", "all", "decision", "retry", "count", "90"))
+		require.Contains(t, page, "90 decisions saved, 11 skipped</h1>", "the breaker has kept most from being sent")
 	})
 }
 
@@ -119,10 +119,10 @@ func TestDecideSecondPage(t *testing.T) {
 	_, page = ask(t, d, "/"+regexp.MustCompile(`list\?after=[^"]+`).FindString(page), nil)
 	_, page = ask(t, d, "/decide", formOf(page, "scope", "selected", "hold", firstHold(page)))
 	require.Contains(t, page, `"Select invoice-100/payout" checked`, "an error keeps the page and its selection")
-	_, page = ask(t, d, "/decide", formOf(page, "scope", "all", "decision", "confirm"))
+	_, page = ask(t, d, "/decide", formOf(page, "scope", "all", "decision", "confirm", "count", "66"))
 	require.Contains(t, page, "The requests failed in different ways.")
-	_, page = ask(t, d, "/decide", formOf(page, "scope", "all", "decision", "confirm"))
-	require.Contains(t, page, "110 decisions saved</h1>")
+	_, page = ask(t, d, "/decide", formOf(page, "scope", "all", "decision", "confirm", "count", "66"))
+	require.Contains(t, page, "66 decisions saved, 44 skipped</h1>")
 }
 
 // unreliable is a log that fails for two jobs.

@@ -29,10 +29,13 @@ func TestFindDecisions(t *testing.T) {
 		require.NoError(t, holds.Fill(t.Context(), log, 251))
 		_, page := ask(t, d, "/job?id=order-2", nil)
 		ask(t, d, "/decide", formOf(page, "decision", "reject", "why", "not in the book"))
-		_, page = ask(t, d, "/list?order=amount", nil)
-		_, page = ask(t, d, "/decide", formOf(page, "scope", "all", "decision", "confirm"))
-		require.Contains(t, page, "50 requests were never sent. Read the new warning", "they are on another page")
-		ask(t, d, "/decide", formOf(page, "scope", "all", "decision", "confirm"))
+		for _, auto := range []string{"false", "true"} {
+			_, page = ask(t, d, "/list?order=amount&auto="+auto, nil)
+			_, page = ask(t, d, "/decide", formOf(page, "scope", "all", "decision", "confirm"))
+			if strings.Contains(page, "save again") {
+				ask(t, d, "/decide", formOf(page, "scope", "all", "decision", "confirm"))
+			}
+		}
 		_, page = ask(t, d, "/find?decided=1h", nil)
 		for _, want := range []string{"251 decisions found, 4 shown", "<b>250 requests</b>", "not in the book", "If it turns out to have happened"} {
 			require.Contains(t, page, want)

@@ -38,6 +38,8 @@ type form struct {
 	later     string // the names of the later requests
 	uncounted bool   // the list was too long for a dry run
 
+	resolving explain.Resolving // among shown
+
 	Field, Error string             // which field is wrong, and how
 	Risks        []explain.Risk     // for the decision, including those of requests on other pages
 	Mix          explain.Mix        // failures of the holds that a bulk decision would apply to
@@ -57,6 +59,8 @@ func formOf(r *http.Request, user string) form {
 		later: text("later"), uncounted: text("uncounted") != "", by: user,
 	}
 	f.shown, _ = strconv.Atoi(text("shown")) // zero matches no list
+	f.resolving.Holds, _ = strconv.Atoi(text("resolving"))
+	f.resolving.InDoubt, _ = strconv.Atoi(text("doubted"))
 	f.until, _ = strconv.ParseInt(text("until"), 10, 64)
 	return f
 }
@@ -173,7 +177,7 @@ func (f *form) noteAnswer(answer explain.Answer, err error) {
 // expected returns the number of requests that the operator intends to act on.
 func (f form) expected() int {
 	if f.Scope == scopeAll {
-		return f.shown
+		return f.shown - f.resolving.LeftBy(f.Decision)
 	}
 	return len(f.Holds)
 }
@@ -189,6 +193,8 @@ func (f form) isUnderWay() bool {
 func (f *form) validateScope() {
 	typed, _ := strconv.Atoi(strings.Join(strings.FieldsFunc(f.Count, func(r rune) bool { return r == ',' || unicode.IsSpace(r) }), ""))
 	switch {
+	case f.expected() == 0 && f.Scope == scopeAll && f.shown > 0:
+		f.invalid("scope", "All of these requests may resolve automatically. To decide them anyway, select them, or set “Waiting for” to “A worker”.")
 	case f.expected() == 0:
 		f.invalid("scope", "Select at least one request, or choose all.")
 	case typed != f.expected() && f.Decision != explain.CheckNow:
@@ -204,14 +210,15 @@ func (f *form) checkSelection(ctx context.Context, log store.WorkerStore, s *exp
 		counted += s.Contradictory
 	}
 	isApproved := s.Approve(f.expected() - counted)
-	if !isApproved && f.Decision != explain.CheckNow {
+	isRepeated := s.Yours > 0 && s.Ready() == 0
+	if (!isApproved || isRepeated) && f.Decision != explain.CheckNow {
 		s.NameEnded(ctx, log)
 	}
 
 	switch news := strings.Join(s.News(), " "); {
 	case f.Decision == explain.CheckNow: // A check is harmless.
 		return f.Error == ""
-	case s.Yours > 0 && s.Ready() == 0: // The form was submitted twice, and the operator sees only this answer.
+	case isRepeated: // The form was submitted twice, and the operator sees only this answer.
 		*f = form{Notice: news}
 		return false
 	case !isApproved:

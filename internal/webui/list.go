@@ -1,7 +1,6 @@
 package webui
 
 import (
-	"cmp"
 	"iter"
 	"maps"
 	"net/http"
@@ -60,26 +59,20 @@ func (srv *server) list(w http.ResponseWriter, r *http.Request, f form) error {
 
 // mistypedList returns the page that shows a filter again as it was typed, with its mistake.
 func (srv *server) mistypedList(r *http.Request, typo string) *listView {
-	v := &listView{frame: srv.frame(r, "overview", "Check the filter"), Query: r.URL.Query(), Reasons: explain.HoldReasons(), HidePayloads: srv.HidePayloads, Typo: typo}
-
-	// The form has no field in which a wrong state could be corrected.
-	q, err := explain.Query{State: v.Query.Get("state")}.Clean()
-	v.OfHolds = err != nil || q.SelectsHolds()
-	return v
+	return &listView{frame: srv.frame(r, "overview", "Check the filter"), Query: r.URL.Query(), HidePayloads: srv.HidePayloads, Typo: typo}
 }
 
 type listView struct {
 	frame
-	Query             url.Values // the current filter
-	After             string     // the cursor at which this page starts
-	Indexed, Held     int        // jobs of the groups, and held jobs in the whole log
-	Services, Reasons []string   // for the filter
-	OfHolds           bool
-	Typo              string // the mistake in the filter; if set, the page has only that filter
-	HidePayloads      bool
-	Form              form
-	query             explain.Query
-	groups            []*explain.Group
+	Query         url.Values // the current filter
+	After         string     // the cursor at which this page starts
+	Indexed, Held int        // jobs of the groups, and held jobs in the whole log
+	Services      []string   // for the filter
+	Typo          string     // the mistake in the filter; if set, the page has only that filter
+	HidePayloads  bool
+	Form          form
+	query         explain.Query
+	groups        []*explain.Group
 
 	Progress iter.Seq[progress] // if set, it reads every job, and then sets Title and the fields below
 
@@ -88,7 +81,7 @@ type listView struct {
 	Group    *explain.Group // set if all rows belong to one
 	Rows     []row
 	More     string      // link to the next page
-	Shown    int         // requests to which a decision for the whole list applies
+	Shown    int         // requests to which a decision for the whole list can apply
 	Until    int64       // when the list had those, by the log's clock
 	Mix      explain.Mix // of all holds if Progress is set, and otherwise of Rows
 	Choices  []explain.Choice
@@ -101,19 +94,18 @@ type listView struct {
 
 	Batch     *explain.Selection // the dry run for the whole list; nil if there is none
 	Uncounted bool               // the form needs one before it can apply to the whole list
+	Resolving explain.Resolving  // among Shown
 }
 
 func newListView(fr frame, r *http.Request, q explain.Query, o *explain.Overview, f form) *listView {
 	v := &listView{
 		frame: fr, Query: valuesOf(q), After: r.FormValue("after"), Indexed: o.Jobs(q), Held: o.Jobs(explain.Query{}),
-		Services: o.Services(), Reasons: explain.HoldReasons(), OfHolds: q.SelectsHolds(), Form: f, query: q, groups: o.Groups(q),
+		Services: o.Services(), Form: f, query: q, groups: o.Groups(q),
 	}
 	v.Notice = f.Notice
 	v.Alert = f.Alert
-	for _, name := range []string{"since", "older", "order"} {
-		if value := r.FormValue(name); value != "" {
-			v.Query.Set(name, value)
-		}
+	if order := r.FormValue("order"); order != "" {
+		v.Query.Set("order", order)
 	}
 	return v
 }
@@ -140,17 +132,17 @@ func (v *listView) fill(l *explain.Listing, rows []row) {
 	v.Shown = v.Count
 	if f := v.Form; f.isUnderWay() {
 		v.Shown = f.shown
+		v.Resolving = f.resolving
 		v.Until = f.until
 	}
 }
 
 func (v *listView) title() string {
-	state, _ := explain.ParseState(cmp.Or(v.Query.Get("state"), store.Held.String()))
-	title := explain.Requests(v.Count) + " " + strings.ToLower(string(state))
+	title := explain.Requests(v.Count) + " " + stateInWords(v.query.State)
 	switch {
 	case v.Count == 0:
 		return "No request matches"
-	case state == explain.Waiting:
+	case v.query.State == store.Waiting.String():
 		return explain.Jobs(v.Count) + " waiting"
 	case v.Group != nil:
 		return v.Group.Name() + ": " + title
@@ -225,6 +217,18 @@ func (v *listView) offerChoices(timelines []*explain.Timeline, rows []row) {
 		})
 	}
 }
+
+// Reasons returns the options of the filter's field for the reason.
+func (v *listView) Reasons() []option {
+	pairs := []string{"", "Any"}
+	for _, reason := range explain.HoldReasons() {
+		pairs = append(pairs, reason, reason)
+	}
+	return menu(v.Query.Get("reason"), pairs...)
+}
+
+// AppliesTo returns the number of requests to which a decision for the whole list applies.
+func (v *listView) AppliesTo(verdict string) int { return v.Shown - v.Resolving.LeftBy(verdict) }
 
 // LaterShown returns the later requests of which the form warns, for [explain.Names.AreIn].
 func (v *listView) LaterShown() string {

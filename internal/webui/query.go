@@ -57,7 +57,7 @@ func typoIn(err error) (text string, status int) {
 
 // The parameters of the pages that have a filter.
 var (
-	filterParameters = []string{"state", "target", "reason", "failure", "auto", "job", "action", "since", "older", "from", "before", "order"}
+	filterParameters = []string{"state", "target", "reason", "failure", "auto", "job", "action", "since", "older", "order"}
 	listParameters   = append(slices.Clip(filterParameters), "after")
 	exportParameters = append(slices.Clip(filterParameters), "as")
 	findParameters   = []string{"text", "target", "job", "action", "state", "since", "until", "where", "decided", "as"}
@@ -100,25 +100,9 @@ func queryOf(r *http.Request) (q explain.Query, err error) {
 		return q, badFilter(err)
 	}
 
-	// A rendered page turns "since" and "older" into fixed times, "from" and "before", so that its
-	// form and links keep referring to the same requests.
-	unlessFixed := func(typed, fixed string) string {
-		if text(fixed) != "" {
-			return ""
-		}
-		return text(typed)
-	}
-	q, err = q.Within(explain.Period{Since: unlessFixed("since", "from"), Older: unlessFixed("older", "before")}, time.Now().Truncate(time.Millisecond))
+	q, err = q.Within(explain.Period{Since: text("since"), Older: text("older")}, time.Now().Truncate(time.Millisecond))
 	if err != nil {
 		return q, badFilter(err)
-	}
-
-	for name, at := range map[string]*time.Time{"from": &q.Since, "before": &q.Before} {
-		if ms, err := strconv.ParseInt(text(name), 10, 64); err == nil {
-			*at = time.UnixMilli(ms)
-		} else if text(name) != "" {
-			return q, filterError("the parameter " + name + " is invalid: check that the address is complete")
-		}
 	}
 
 	q.After, err = explain.ParseCursor(text("after"))
@@ -128,17 +112,16 @@ func queryOf(r *http.Request) (q explain.Query, err error) {
 	return q, nil
 }
 
-// valuesOf is the inverse of queryOf, but omits the position in the list.
+// valuesOf is the inverse of queryOf, but omits the position in the list. An age becomes a time.
 func valuesOf(q explain.Query) url.Values {
 	v := url.Values{}
-	for name, value := range map[string]string{"state": q.State, "target": q.Target, "reason": q.Reason, "failure": q.Failure, "job": q.Job, "action": q.Action} {
+	period := q.Period()
+	for name, value := range map[string]string{
+		"state": q.State, "target": q.Target, "reason": q.Reason, "failure": q.Failure, "job": q.Job, "action": q.Action,
+		"since": period.Since, "older": period.Older,
+	} {
 		if value != "" {
 			v.Set(name, value)
-		}
-	}
-	for name, at := range map[string]time.Time{"from": q.Since, "before": q.Before} {
-		if !at.IsZero() {
-			v.Set(name, strconv.FormatInt(at.UnixMilli(), 10))
 		}
 	}
 	if q.Auto != nil {

@@ -517,7 +517,7 @@ func TestDecideListDuringOutage(t *testing.T) {
 			b.result = c.result
 			b.enqueue("j", c.target, "pay")
 			b.work("j")
-			_, page := b.ask("/list", nil)
+			_, page := b.ask("/list?auto=true", nil)
 			time.Sleep(time.Minute)
 			b.work("j")
 			require.Equal(t, 2, b.payments)
@@ -535,7 +535,7 @@ func TestDecideListAfterNewDoubt(t *testing.T) {
 		b.result = receipt.ErrUnprocessed
 		b.enqueue("j", "cards", "pay")
 		b.work("j")
-		_, page := b.ask("/list", nil)
+		_, page := b.ask("/list?auto=true", nil)
 		for _, result := range []error{io.ErrUnexpectedEOF, receipt.ErrUnprocessed} {
 			b.result = result
 			time.Sleep(time.Minute)

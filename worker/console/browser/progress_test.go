@@ -26,7 +26,7 @@ func (p paused) Scan(ctx context.Context, all bool, fn func(store.History) error
 }
 
 func (p paused) Append(ctx context.Context, job string, after store.Head, events []store.Event, index store.Index) (time.Time, error) {
-	if job == "invoice-2100" {
+	if job == "invoice-3500" {
 		p.wait()
 	}
 	return p.WorkerStore.Append(ctx, job, after, events, index)
@@ -38,7 +38,7 @@ func TestProgress(t *testing.T) {
 	log := memstore.New(nil)
 	resume := make(chan struct{})
 	defer close(resume)
-	require.NoError(t, holds.Fill(t.Context(), log, 2101))
+	require.NoError(t, holds.Fill(t.Context(), log, 3501)) // 2,101 of them need a decision.
 	_, page := serve(t, paused{log, func() { <-resume }}, nil)
 	shows := func(want, replaced string) {
 		t.Helper()
@@ -60,7 +60,7 @@ func TestProgress(t *testing.T) {
 
 	do(t, ctx, chromedp.Navigate(page+"find"))
 	send(`f.text.value = "ferrand"`)
-	watch("find", "… 0 jobs", "2,000 jobs so far", "140 requests found")
+	watch("find", "… 0 jobs", "2,000 jobs so far", "233 requests found")
 
 	do(t, ctx, chromedp.Navigate(page+"list"))
 	send(`f.scope.value = "all"; f.decision.value = "confirm"; f.why.value = "seen"; f.count.value = 2101`)

@@ -104,7 +104,7 @@ func TestResendWhileListIsOpen(t *testing.T) {
 	d.isDown.Store(true)
 	d.enqueue(2, "pay")
 	d.work(2)
-	d.fillList("", "confirm", 2)
+	d.fillList("?auto=true", "confirm", 2)
 	d.isDown.Store(false)
 	require.Eventually(t, func() bool { d.work(1); return d.sends.Load() == 3 }, patience, 50*time.Millisecond)
 
