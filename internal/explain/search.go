@@ -36,11 +36,12 @@ type Filters struct{ Text, Target, Job, Action, State, Since, Until, Decided str
 // Search returns the search for the filters. Pass it through [Search.Complete].
 func (f Filters) Search(now time.Time) (s Search, err error) {
 	s = Search{Text: Trim(f.Text), Target: Trim(f.Target), Job: Trim(f.Job), Action: Trim(f.Action)}
-	var errs [4]error
+	var errs [5]error
 	s.State, errs[0] = ParseState(f.State)
 	s.Since, errs[1] = parseSince(f.Since, now)
 	s.Until, errs[2] = parseMoment("until", f.Until, now, 24*time.Hour)
 	s.Decided, errs[3] = parseMoment("decided", f.Decided, now, 0)
+	errs[4] = jobPattern(s.Job).check()
 	if !s.Until.IsZero() && !s.Since.Before(s.Until) {
 		return s, errors.New("since is later than until, so nothing would match: swap them")
 	}
@@ -91,7 +92,7 @@ func (s Search) scan(ctx context.Context, log store.WorkerStore, near *nearMisse
 	beats := ReadHeartbeats(ctx, log)
 	m := newMatcher(s.Text, near)
 	visit := func(h store.History) error {
-		isSelected := len(h.Records) > 0 && strings.Contains(h.Job, s.Job) && actionFilter{s.Action, s.Since}.mayMatch(h.Records)
+		isSelected := len(h.Records) > 0 && jobPattern(s.Job).matches(h.Job) && actionFilter{s.Action, s.Since}.mayMatch(h.Records)
 		if !isSelected || (m != nil && !m.mayMatch(&h)) {
 			return fn(nil, nil)
 		}
