@@ -94,6 +94,9 @@ func (s *Selection) News() []string {
 	return news
 }
 
+// maxNamingTime is the time after which [Selection.NameEnded] gives up.
+const maxNamingTime = 10 * time.Second
+
 // NameEnded looks for the batch's requests whose jobs had ended before the selection was made, so
 // that [Selection.News] can name them. No index has such jobs, so it gives up in a very large log.
 //
@@ -103,7 +106,7 @@ func (s *Selection) NameEnded(ctx context.Context, log store.WorkerStore) {
 	if s.visited == nil || (s.missing() == 0 && s.Verdict != Cancel) {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+	ctx, cancel := context.WithTimeout(ctx, maxNamingTime)
 	defer cancel()
 
 	q := s.query

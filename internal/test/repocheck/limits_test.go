@@ -61,6 +61,7 @@ var limitSources = []struct {
 	{"the longest backoff after `OnOutcome`", "internal/sqlstore", "lastRetry = %"},
 	{"the shortest retention", "internal/history", "MinRetention = %"},
 	{"a search", "internal/explain", "maxSearchTime = %"},
+	{"a cancellation's search", "internal/explain", "maxNamingTime = %"},
 	{"a client's time", "cmd/intentctl/internal/proxy", "readTimeout = %"},
 
 	{"`Target.MaxSends`", "internal/engine", "defaultMaxSends = %"},
