@@ -16,6 +16,7 @@ type workView struct {
 	frame
 	Of       int
 	Delay    string
+	Pauses   []explain.Pause
 	Progress iter.Seq[progress] // does the work, and then sets the fields below
 
 	Tally   *explain.Tally
@@ -38,9 +39,13 @@ func (srv *server) applyToList(w http.ResponseWriter, r *http.Request, f form) e
 		return srv.list(w, r, f)
 	}
 
-	q, s, err := srv.selectFromList(r, f)
+	q, o, err := srv.query(r, listParameters)
 	if typo, _ := typoIn(err); typo != "" {
 		return err
+	}
+	var s *explain.Selection
+	if err == nil {
+		s, err = srv.selectFromList(r.Context(), q, f)
 	}
 	if err != nil {
 		srv.noteReadError(r.Context(), &f, err)
@@ -50,7 +55,7 @@ func (srv *server) applyToList(w http.ResponseWriter, r *http.Request, f form) e
 		return srv.list(w, r, f)
 	}
 
-	v := &workView{frame: srv.frame(r, "", "Working on it"), Of: s.Ready(), Delay: s.Delay()}
+	v := &workView{frame: srv.frame(r, "", "Working on it"), Of: s.Ready(), Delay: s.Delay(), Pauses: o.Pauses(q.Target)}
 	v.Progress = srv.withProgress(w, func(report func(progress)) {
 		ctx := context.WithoutCancel(r.Context()) // Finish even if the browser disconnects.
 		done := func(n int) { report(progress{N: n}) }
@@ -69,23 +74,16 @@ func (srv *server) applyToList(w http.ResponseWriter, r *http.Request, f form) e
 }
 
 // selectFromList selects the requests that a list's form means.
-func (srv *server) selectFromList(r *http.Request, f form) (q explain.Query, s *explain.Selection, err error) {
-	q, _, err = srv.query(r, listParameters)
-	if err != nil {
-		return q, nil, err
-	}
-
+func (srv *server) selectFromList(ctx context.Context, q explain.Query, f form) (*explain.Selection, error) {
 	expected := 0
 	if f.Decision != explain.CheckNow { // A check is harmless, even for a new hold.
 		q.Seen = time.UnixMilli(f.until)
 		expected = f.expected()
 	}
 	if f.Scope == scopeAll {
-		s, err = q.Select(r.Context(), srv.log, f.ruling(), expected)
-	} else {
-		s, err = q.SelectMarks(r.Context(), srv.log, f.ruling(), f.Holds)
+		return q.Select(ctx, srv.log, f.ruling(), expected)
 	}
-	return q, s, err
+	return q.SelectMarks(ctx, srv.log, f.ruling(), f.Holds)
 }
 
 // maxCounted is the length of a list up to which opening it includes a dry run. A longer one gets that

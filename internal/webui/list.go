@@ -68,7 +68,8 @@ type listView struct {
 	After         string     // the cursor at which this page starts
 	Indexed, Held int        // jobs of the groups, and held jobs in the whole log
 	Services      []string   // for the filter
-	Typo          string     // the mistake in the filter; if set, the page has only that filter
+	Pauses        []explain.Pause
+	Typo          string // the mistake in the filter; if set, the page has only that filter
 	HidePayloads  bool
 	Form          form
 	query         explain.Query
@@ -100,7 +101,7 @@ type listView struct {
 func newListView(fr frame, r *http.Request, q explain.Query, o *explain.Overview, f form) *listView {
 	v := &listView{
 		frame: fr, Query: valuesOf(q), After: r.FormValue("after"), Indexed: o.Jobs(q), Held: o.Jobs(explain.Query{}),
-		Services: o.Services(), Form: f, query: q, groups: o.Groups(q),
+		Services: o.Services(), Pauses: o.Pauses(q.Target), Form: f, query: q, groups: o.Groups(q),
 	}
 	v.Notice = f.Notice
 	v.Alert = f.Alert
