@@ -34,6 +34,9 @@ func TestGiveUpShowsOnlyItsOwn(t *testing.T) {
 			require.NotRegexp(t, "ada|statement|tr_7|bank", shown)
 		}
 		require.Contains(t, o.run(exitOK, "find", "--state", "given-up"), "Last request: payout · amount 92.50")
+
+		// Unlike its row, the job's page is also about that request.
+		require.Contains(t, newTab(t, o.Log(), "ada").get("/job?id=payroll"), `<b class="id">POST /lose</b> to <b class="id">Bank</b>`)
 	})
 }
 

@@ -96,7 +96,7 @@ type stepView struct {
 }
 
 func newJobView(fr frame, t *explain.Timeline, f form, hide bool) *jobView {
-	v := &jobView{frame: fr, Row: explain.RowOf(t, hide), ID: t.ID, Seen: t.Job.Last, Subject: explain.Plain(t.Name()), State: t.JobState(), Summary: t.Summary(), Form: f}
+	v := &jobView{frame: fr, Row: explain.RowOf(t.For(t.Subject()), hide), ID: t.ID, Seen: t.Job.Last, Subject: explain.Plain(t.Name()), State: t.JobState(), Summary: t.Summary(), Form: f}
 	v.Notice = f.Notice
 	v.Alert = f.Alert
 
