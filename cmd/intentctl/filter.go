@@ -79,9 +79,9 @@ func complete(cmd *cobra.Command, flag string, values ...string) {
 // query returns the filter as a query, along with an overview of the whole log. Ages count from
 // now. An unknown name is an error, because it would otherwise look like good news: nothing on hold.
 func (f *filter) query(ctx context.Context, log store.WorkerStore, now time.Time) (explain.Query, *explain.Overview, error) {
-	q, err := explain.Query{State: f.state, Target: f.target, Reason: f.reason, Failure: f.failure, Auto: f.auto, Job: f.job, Action: f.action}.Clean()
+	q, err := explain.Query{State: explain.State(f.state), Target: f.target, Reason: f.reason, Failure: f.failure, Auto: f.auto, Job: f.job, Action: f.action}.Clean()
 	if err == nil {
-		q, err = q.Within(explain.Period{Since: string(f.since), Older: string(f.older)}, now)
+		q.Filter, err = q.Within(explain.Period{Since: string(f.since), Older: string(f.older)}, now)
 	}
 	if err != nil {
 		return q, nil, usageError{err}
@@ -126,14 +126,14 @@ func (f *filter) selectMatching(ctx context.Context, log store.WorkerStore, r ex
 	if err != nil {
 		return nil, err
 	}
-	q.Seen = seen
 
 	// Unlike a verdict on a hold, a cancellation also applies to requests that are only queued.
 	if r.Verdict == explain.Cancel && !q.NeedsHolds() {
 		q.State = explain.AnyState
 	}
+	b := explain.Batch{Query: q, Seen: seen}
 	if approved.count == 0 && r.Verdict != explain.CheckNow { // A check needs no approval.
-		return q.DryRun(ctx, log, r)
+		return b.DryRun(ctx, log, r)
 	}
-	return q.Select(ctx, log, r, approved.count)
+	return b.Select(ctx, log, r, approved.count)
 }

@@ -17,7 +17,7 @@ import (
 type finder struct {
 	*tool
 	exportFlags
-	filters                 explain.Filters
+	form                    explain.Form
 	open, expired, canceled bool
 }
 
@@ -46,13 +46,13 @@ time of the decision, and --since replaces its period.`,
 
 	f.exportFlags.register(cmd)
 	flags := cmd.Flags()
-	flags.Var(&once{text: &f.filters.Target}, "target", targetUsage)
-	flags.Var(&once{text: &f.filters.Job}, "job", jobUsage)
-	flags.Var(&once{text: &f.filters.Action, needsText: true}, "action", actionUsage)
-	flags.StringVar(&f.filters.State, "state", "", `only requests in this state, such as done or "on hold"`)
-	flags.StringVar(&f.filters.Since, "since", "", sinceUsage)
-	flags.StringVar(&f.filters.Until, "until", "", "only requests that were recorded until then")
-	flags.StringVar(&f.filters.Decided, "decided", "", "list the decisions, cancellations and reports of operators since then")
+	flags.Var(&once{text: &f.form.Target}, "target", targetUsage)
+	flags.Var(&once{text: &f.form.Job}, "job", jobUsage)
+	flags.Var(&once{text: &f.form.Action, needsText: true}, "action", actionUsage)
+	flags.StringVar(&f.form.State, "state", "", `only requests in this state, such as done or "on hold"`)
+	flags.StringVar(&f.form.Since, "since", "", sinceUsage)
+	flags.StringVar(&f.form.Until, "until", "", "only requests that were recorded until then")
+	flags.StringVar(&f.form.Decided, "decided", "", "list the decisions, cancellations and reports of operators since then")
 	flags.BoolVar(&f.expired, "expired", false, "short for --state expired")
 	flags.BoolVar(&f.canceled, "canceled", false, "short for --state canceled")
 	flags.BoolVar(&f.open, "open", false, "only open jobs, which is faster")
@@ -62,15 +62,15 @@ time of the decision, and --since replaces its period.`,
 }
 
 func (f *finder) find(ctx context.Context, args []string) error {
-	f.filters.Text = strings.Join(args, " ")
+	f.form.Text = strings.Join(args, " ")
 	switch {
 	case f.expired:
-		f.filters.State = string(explain.Expired)
+		f.form.State = string(explain.Expired)
 	case f.canceled:
-		f.filters.State = string(explain.Canceled)
+		f.form.State = string(explain.Canceled)
 	}
 
-	s, err := f.filters.Search(time.Now())
+	s, err := f.form.Search(time.Now())
 	if err != nil {
 		return usageError{err}
 	}
@@ -86,7 +86,7 @@ func (f *finder) find(ctx context.Context, args []string) error {
 		case err != nil:
 			return nameError(err)
 		case f.csv || f.json:
-			return explain.Export(f.stdout, f.format(), f.hide, func(fn func(*explain.Timeline) error) error { return s.Each(ctx, log, fn) })
+			return explain.Export(f.stdout, f.format(), f.hide, func(fn func(explain.Row) error) error { return s.Each(ctx, log, fn) })
 		}
 		return f.print(ctx, log, s)
 	})
@@ -95,7 +95,7 @@ func (f *finder) find(ctx context.Context, args []string) error {
 // print runs a search and prints its results. If it fails partway, it prints what it has found.
 func (f *finder) print(ctx context.Context, log store.WorkerStore, s explain.Search) error {
 	show, done := f.progress("jobs searched")
-	found, err := s.Run(ctx, log, maxRows, func(n int, _ []*explain.Timeline) { show(n) })
+	found, err := s.Run(ctx, log, maxRows, func(n int, _ []explain.Row) { show(n) })
 	done()
 	if err != nil && (found.Searched == 0 || errors.Is(err, context.Canceled)) {
 		return err

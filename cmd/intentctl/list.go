@@ -131,15 +131,15 @@ func (l *lister) list(ctx context.Context, log store.WorkerStore) error {
 // isCounted reports whether an overview counts the holds of a query. It knows nothing about job IDs,
 // actions, ages and failures.
 func isCounted(q explain.Query) bool {
-	return q.SelectsHolds() && q.Job == "" && q.Before.IsZero() && q.Failure == "" && !q.SelectsActions()
+	return q.SelectsHolds() && q.Job == "" && q.Until.IsZero() && q.Failure == "" && !q.SelectsActions()
 }
 
 // export prints all rows that match q as CSV or JSON, and returns their number.
 func (l *lister) export(ctx context.Context, log store.WorkerStore, q explain.Query) (matches int, err error) {
-	err = explain.Export(l.stdout, l.format(), l.hide, func(write func(*explain.Timeline) error) error {
-		return q.Each(ctx, log, func(t *explain.Timeline) error {
+	err = explain.Export(l.stdout, l.format(), l.hide, func(write func(explain.Row) error) error {
+		return q.Each(ctx, log, func(row explain.Row) error {
 			matches++
-			return write(t)
+			return write(row)
 		})
 	})
 	return matches, err
@@ -160,22 +160,22 @@ func (l *lister) printGroups(ctx context.Context, log store.WorkerStore, o *expl
 		l.printf("%s (%s): %s, the oldest for %s\n", name, g.Reason, explain.Jobs(g.Jobs), explain.Age(time.Since(g.Oldest)))
 		l.printf("  %s %s\n", g.Title(), g.Next())
 
-		jobs, err := g.First(ctx, log, q.Target, rows)
+		first, err := g.First(ctx, log, q, rows)
 		if err != nil {
 			return err
 		}
-		held := q.Rows(jobs)
+		held := q.Rows(first)
 		shown := held[:min(len(held), maxRows)]
 		printRows(l.tool, shown)
 
 		var flags string
 		if len(groups) > 1 {
-			flags = flagsOf(g.Query(q.Target))
+			flags = flagsOf(g.Narrow(q))
 		}
 		if len(shown) < len(held) {
 			l.printRest(len(shown), len(held), "requests of these jobs", flags)
 		} else {
-			l.printRest(len(jobs), g.Jobs, "jobs", flags)
+			l.printRest(len(first), g.Jobs, "jobs", flags)
 		}
 		l.printMixOf(shown)
 	}
@@ -221,9 +221,9 @@ func (l *lister) printTable(ctx context.Context, log store.WorkerStore, o *expla
 }
 
 // printMixOf points out if the holds in a table have different failures.
-func (l *lister) printMixOf(timelines []*explain.Timeline) {
-	if mix := explain.MixOf(timelines); mix.IsMixed() {
-		l.printf("  The %s shown failed in different ways:\n", explain.Requests(len(timelines)))
+func (l *lister) printMixOf(rows []explain.Row) {
+	if mix := explain.MixOf(rows); mix.IsMixed() {
+		l.printf("  The %s shown failed in different ways:\n", explain.Requests(len(rows)))
 		printMix(l.tool, mix)
 	}
 }
@@ -261,12 +261,12 @@ func flagsOf(q explain.Query) string {
 }
 
 // printRows prints a table of actions.
-func printRows(t *tool, timelines []*explain.Timeline) {
+func printRows(t *tool, rows []explain.Row) {
 	w := tabwriter.NewWriter(t.stdout, 0, 4, 2, ' ', 0)
 	defer w.Flush()
 
-	for _, timeline := range timelines {
-		row := explain.RowOf(timeline, t.hide)
+	for _, r := range rows {
+		row := r.Summary(t.hide)
 		printf(w, "  %s\t%s\t%s\t%s\t%s\t%s\t%s", row.Job, row.Name, row.State, row.Age, row.Target, row.Route, row.Title)
 		if row.Reason != "" {
 			printf(w, "\t%s", row.Reason)

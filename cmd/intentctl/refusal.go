@@ -23,17 +23,17 @@ func nextStep(t *explain.Timeline) string {
 		return fmt.Sprintf("job %q was written by a newer version of intentlog; upgrade intentctl to work with it", t.ID)
 	}
 
-	a := t.Subject()
+	a := t.Foremost()
 	switch {
 	case t.IsPauses() && t.Job.Index().State != store.Ended:
 		return "the log keeps its pauses in this job; end them with intentctl resume, which also closes the job if they have run out"
-	case t.CancelVerdict(a) == explain.Cancel && a.Status == history.Held && a.Hold.LeftSandbox:
+	case a.CancelVerdict() == explain.Cancel && a.Status == history.Held && a.Hold.LeftSandbox:
 		return fmt.Sprintf("action %q was saved for a sandbox; use intentctl cancel %s or, to send it to the current host, intentctl retry %s", a.ID, a.ID, a.HoldID)
-	case t.CancelVerdict(a) == explain.Cancel:
+	case a.CancelVerdict() == explain.Cancel:
 		return fmt.Sprintf("action %q hasn't reached its service; wait for it to be sent, or use intentctl cancel %s", a.ID, a.ID)
 	case t.State() == explain.OnHold:
 		commands := "intentctl confirm " + a.HoldID
-		if explain.CaseOf(t).Allows(history.Reject) {
+		if explain.CaseOf(a, false).Allows(history.Reject) {
 			commands += " or intentctl reject " + a.HoldID
 		}
 		return fmt.Sprintf("action %q is on hold; check with the service, then use %s", a.ID, commands)

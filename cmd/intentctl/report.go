@@ -94,7 +94,7 @@ func reportedAction(ctx context.Context, log store.WorkerStore, args []string) (
 	case id != t.ID:
 		return t.Job.Action(id), nil
 	case len(t.Job.Actions) == 1:
-		return t.Subject(), nil
+		return &t.Job.Actions[0], nil
 	}
 
 	var names []string

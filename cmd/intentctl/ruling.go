@@ -128,8 +128,7 @@ const stopBatchAdvice = "to stop the retries, run intentctl cancel with a filter
 // whyImpossible returns the error for a verdict that a point doesn't allow. It is nil if that needn't
 // stop the command.
 func whyImpossible(job *explain.Timeline, p explain.Point, verdict string) error {
-	a := job.Job.Action(p.Action)
-	c := explain.CaseOf(job.For(a))
+	c := explain.CaseOf(job.Action(p.Action), false)
 	switch {
 	case verdict == explain.Cancel: // The job's other requests are canceled anyway.
 		return nil
@@ -139,7 +138,7 @@ func whyImpossible(job *explain.Timeline, p explain.Point, verdict string) error
 		return fmt.Errorf("job %q has finished, so there is nothing to give up", job.ID)
 	case verdict == explain.GiveUp:
 		return withNextStep(fmt.Errorf("can't give up %q: %w", job.ID, store.ErrJobOpen), job)
-	case a == nil || !c.Allows(history.Confirm):
+	case !c.Allows(history.Confirm):
 		if nextStep(job) == "" {
 			return fmt.Errorf("%q is not on hold, and its job has ended: see intentctl trace %s", cmp.Or(p.Action, job.ID), job.ID)
 		}

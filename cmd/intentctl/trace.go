@@ -35,8 +35,11 @@ func traceCommand(t *tool) *cobra.Command {
 					return printEvents(t, timeline)
 				}
 
-				timeline.HideMessages = t.hide
-				printSituation(t, timeline, explain.PauseNote(ctx, log, timeline))
+				next, err := explain.ReadNextCheck(ctx, log, timeline)
+				if err != nil {
+					return err
+				}
+				printSituation(t, timeline, next, explain.PauseNote(ctx, log, timeline))
 				printSteps(t, timeline)
 				return nil
 			})
@@ -48,33 +51,32 @@ func traceCommand(t *tool) *cobra.Command {
 
 // printSituation prints the state of the job and its actions, why it is on hold, and the commands
 // that apply to it.
-func printSituation(t *tool, timeline *explain.Timeline, pauseNote string) {
+func printSituation(t *tool, timeline *explain.Timeline, next explain.Check, pauseNote string) {
 	t.printf("%s: %s\n", timeline.ID, timeline.State())
-	if summary := strings.TrimSpace(timeline.Summary() + " " + pauseNote); summary != "" {
+	if summary := strings.TrimSpace(explain.Situation(timeline) + " " + pauseNote); summary != "" {
 		t.printf("%s\n", summary)
 	}
-	for _, f := range timeline.Schedule() {
+	for _, f := range explain.Schedule(timeline.Foremost(), next) {
 		t.printf("  %s: %s\n", f.Name, f.Value)
 	}
-	if actions := timeline.Actions(); len(actions) > 1 {
+	if actions := explain.RowsOf(timeline, next); len(actions) > 1 {
 		t.printf("\n")
 		printRows(t, actions)
 	}
 
 	if timeline.Err != nil {
-		printCase(t, explain.CaseOf(timeline))
+		printCase(t, explain.CaseOfUnreadable(timeline))
 	}
 	var choices []string
 	for _, hold := range timeline.Holds() {
-		c := explain.CaseOf(hold)
+		c := explain.CaseOf(hold, t.hide)
 		printCase(t, c)
 		choices = append(choices, choicesOf(c)...)
 	}
 
 	effects := map[string]string{explain.Cancel: explain.CancelEffect, history.Stop: "Stop it. " + explain.StopEffect}
-	for i := range timeline.Job.Actions {
-		a := &timeline.Job.Actions[i]
-		if verdict := timeline.CancelVerdict(a); verdict != "" {
+	for _, a := range timeline.Actions() {
+		if verdict := a.CancelVerdict(); verdict != "" {
 			choices = append(choices, "intentctl cancel "+a.ID+` --by YOU --why "THE REASON"`, "  "+effects[verdict])
 		}
 	}
@@ -136,7 +138,7 @@ func printClues(t *tool, c *explain.Case) {
 func printSteps(t *tool, timeline *explain.Timeline) {
 	const maxBody = 4000
 	t.printf("\nWhat happened (UTC)\n")
-	for _, step := range explain.StepsOf(timeline) {
+	for _, step := range explain.StepsOf(timeline, t.hide) {
 		text := step.Text
 		if step.Action != "" {
 			text = step.Action + ": " + text

@@ -1,78 +1,98 @@
 package explain
 
 import (
-	"context"
-	"errors"
-	"fmt"
+	"cmp"
 	"slices"
-	"strings"
 	"time"
 
+	"github.com/intentlog/intentlog/internal/decide"
+	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/ids"
 	"github.com/intentlog/intentlog/store"
 )
 
-// ErrUnknownAction reports that a filter names an action that doesn't appear in the log.
-var ErrUnknownAction = errors.New("unknown action")
-
-// matchesName reports whether a pattern selects the action with an ID. An empty pattern selects all,
-// and a trailing * matches any rest of the action's name.
-func matchesName(pattern, action string) bool {
-	_, name := ids.Split(action)
-	if prefix, isPrefix := strings.CutSuffix(pattern, "*"); isPrefix {
-		return strings.HasPrefix(name, prefix)
-	}
-	return pattern == "" || pattern == name
+// Action is one request, together with its job.
+type Action struct {
+	*history.Action
+	Timeline *Timeline
 }
 
-// actionFilter selects actions by their name, and by the time since which they were recorded.
-type actionFilter struct {
-	name  string // as for matchesName
-	since time.Time
-}
-
-// mayMatch reports whether a job with these events may have a row for the filter. That is much
-// faster than building the job's timeline.
-func (f actionFilter) mayMatch(records []store.Record) bool {
-	return f == actionFilter{} || slices.ContainsFunc(records, func(r store.Record) bool {
-		return matchesName(f.name, r.ActionID) && !time.UnixMilli(r.CommitMS).Before(f.since)
-	})
-}
-
-// checkAction returns [ErrUnknownAction] unless the pattern selects an action of the log. A
-// misspelled name would otherwise look as if no wrong request had been made.
-func checkAction(ctx context.Context, log store.WorkerStore, pattern string) (err error) {
-	if pattern == "" {
+// wrap returns nil if a is nil.
+func (t *Timeline) wrap(a *history.Action) *Action {
+	if a == nil {
 		return nil
 	}
+	return &Action{a, t}
+}
 
-	// The open jobs come first, because they are few, and usually have it.
-	var names Names
-	for _, all := range []bool{false, true} {
-		names = Names{}
-		isFound := false
-		err = ViewEach(ctx, log, all, func(h store.History) error {
-			for i := range h.Records {
-				if r := &h.Records[i]; r.Type == store.ActionRequested {
-					isFound = isFound || matchesName(pattern, r.ActionID)
-					names.add(r.ActionID)
-				}
-			}
-			if isFound {
-				return errEnough
-			}
-			return nil
-		})
-		if isFound {
-			return nil
-		}
-	}
+// Action returns the action with an ID, or nil.
+func (t *Timeline) Action(id string) *Action { return t.wrap(t.Job.Action(id)) }
 
-	switch {
-	case err != nil:
-		return err
-	case len(names) == 0:
-		return fmt.Errorf("%w %.80q: the log has no actions", ErrUnknownAction, pattern)
+// Actions returns the job's actions, in order.
+func (t *Timeline) Actions() []*Action {
+	all := make([]*Action, len(t.Job.Actions))
+	for i := range all {
+		all[i] = t.wrap(&t.Job.Actions[i])
 	}
-	return fmt.Errorf("%w %.80q: the log has %s; give a name without its job, and to match a prefix, end it with *", ErrUnknownAction, pattern, names)
+	return all
+}
+
+// Foremost returns the action to look at first. In order of preference, that is one with
+// contradictory evidence, the open one, the one that has ended the job, or the last one. It returns
+// nil if the job has no actions.
+func (t *Timeline) Foremost() *Action {
+	j := t.Job
+	if len(j.Actions) == 0 {
+		return nil
+	}
+	return t.wrap(cmp.Or(j.Urgent(), j.Open(), j.Action(j.End.Action), &j.Actions[len(j.Actions)-1]))
+}
+
+// Holds returns the actions whose holds an operator can decide now. A job can have several, because
+// an earlier action can be contradicted while a later one is held.
+func (t *Timeline) Holds() []*Action {
+	return slices.DeleteFunc(t.Actions(), func(a *Action) bool { return !a.IsDecidable() })
+}
+
+// IsDecidable reports whether the action has a hold that an operator can decide now.
+func (a *Action) IsDecidable() bool {
+	return a.Timeline.Err == nil && a.Timeline.Job.HeldBy(a.HoldID) == a.Action
+}
+
+// IsForemost reports whether the action is its job's [Timeline.Foremost].
+func (a *Action) IsForemost() bool { return a.Action == a.Timeline.Foremost().Action }
+
+// Name returns the name of the action within its job.
+func (a *Action) Name() string {
+	_, name := ids.Split(a.ID)
+	return name
+}
+
+// Mark returns the ID of the action's latest event, with which a form can name what it shows. For a
+// held action, that is the hold's ID.
+func (a *Action) Mark() string { return lastEvent(a.Timeline.Records, a.ID).EventID }
+
+// Facts returns the input for package decide, as far as the log alone provides it.
+func (a *Action) Facts() decide.Facts {
+	t := a.Timeline
+	f := decide.Facts{Action: a.Action, Expires: RequestOf(a.Action).Expires, Terms: a.KnownTerms(), CanJudge: true, Now: t.Now}
+	if t.Job.SetBack(t.Now) {
+		f.Now = time.UnixMilli(t.Job.LastMS)
+		f.LocalNow = time.Now()
+	}
+	return f
+}
+
+// WasResent reports whether a request may have arrived after the action was first put on hold. The
+// action must have had a hold.
+func (a *Action) WasResent() bool {
+	t := a.Timeline
+	firstHold := slices.IndexFunc(t.Records, func(r store.Record) bool { return r.ActionID == a.ID && r.Type == store.HoldUnknown })
+	return slices.ContainsFunc(t.sent, func(r sentRequest) bool { return r.action == a.ID && r.end.Step > t.Records[firstHold].Step })
+}
+
+// RequestOf returns the recorded request of an action.
+func RequestOf(a *history.Action) history.Request {
+	req, _ := a.Request() // validated when the history was read
+	return req
 }

@@ -31,7 +31,7 @@ func parseDecimal(text string) decimal {
 	if parts == nil || strings.ContainsAny(parts[1], parts[2]) { // 1.250.0 is a version.
 		return decimal{}
 	}
-	return decimal{string(fold(parts[1]).chars), strings.TrimRight(parts[3], "0")}
+	return decimal{foldText(parts[1]), strings.TrimRight(parts[3], "0")}
 }
 
 // byAmount corrects how well a value matches, if that value is a number. f is the folded value.

@@ -18,12 +18,6 @@ type Answers struct {
 	skips  []skip
 }
 
-// Bulk summarizes one decision that was applied to many requests.
-type Bulk struct {
-	*Decision
-	N int
-}
-
 // skip is a request for which a ruling isn't saved.
 type skip struct {
 	id     string // of the action, or else of the job

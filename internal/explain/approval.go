@@ -2,12 +2,10 @@ package explain
 
 import (
 	"context"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/intentlog/intentlog/internal/backoff"
-	"github.com/intentlog/intentlog/internal/ids"
 	"github.com/intentlog/intentlog/store"
 )
 
@@ -15,56 +13,62 @@ import (
 // requests that they were shown. This file finds that batch, first for the dry run or the form, and
 // then for the decision. The two must find the same requests, however busy the log is.
 
+// Batch is the requests that matched a query when an operator saw them.
+type Batch struct {
+	Query
+	Seen time.Time // of the dry run or the list, by the log's clock; zero means now
+}
+
 // settling is how long after its commit time an event can still appear. See [store.Store.Append].
 const settling = time.Second
 
-// DryRun selects the requests that matched the query at q.Seen, which must be about now or earlier.
-func (q Query) DryRun(ctx context.Context, log store.WorkerStore, r Ruling) (*Selection, error) {
+// DryRun selects the requests that matched the query at b.Seen, which must be about now or earlier.
+func (b Batch) DryRun(ctx context.Context, log store.WorkerStore, r Ruling) (*Selection, error) {
 	var busyAt time.Time // by the log's clock
-	b := q.newBatch(r)
-	err := q.eachJob(ctx, log, func(t *Timeline) error {
-		if time.UnixMilli(t.Job.LastMS).After(q.Seen.Add(-2 * settling)) {
+	c := b.newCollector(r)
+	err := b.eachJob(ctx, log, func(t Listed) error {
+		if time.UnixMilli(t.Job.LastMS).After(b.Seen.Add(-2 * settling)) {
 			busyAt = t.Now
 			return errEnough
 		}
-		return b.visit(t)
+		return c.visit(t)
 	})
 	if err != nil || busyAt.IsZero() {
-		return b.Selection, err
+		return c.Selection, err
 	}
 
 	// The requests are changing right now, so some that belong to the batch aren't visible yet, and
 	// others no longer match. The decision would find them, and have more than was approved.
-	if err := backoff.Sleep(ctx, min(q.Seen.Add(settling).Sub(busyAt), settling)); err != nil {
+	if err := backoff.Sleep(ctx, min(b.Seen.Add(settling).Sub(busyAt), settling)); err != nil {
 		return nil, err
 	}
-	b = q.newBatch(r)
-	if err := q.eachJob(ctx, log, b.visit); err != nil {
+	c = b.newCollector(r)
+	if err := b.eachJob(ctx, log, c.visit); err != nil {
 		return nil, err
 	}
-	return b.Selection, b.visitOthers(ctx, log, func(e store.Entry) bool {
+	return c.Selection, c.visitOthers(ctx, log, func(e store.Entry) bool {
 		wasTried := e.Reason != "" || e.Worker != ""
-		return wasTried && ids.MatchesTarget(q.Target, e.Target)
+		return wasTried && b.HasTarget(e.Target)
 	})
 }
 
-// Select selects the requests that matched the query at q.Seen. It looks among those that match
+// Select selects the requests that matched the query at b.Seen. It looks among those that match
 // now, and goes further only if it finds fewer than expected.
-func (q Query) Select(ctx context.Context, log store.WorkerStore, r Ruling, expected int) (*Selection, error) {
-	b := q.newBatch(r)
-	if err := q.eachJob(ctx, log, b.visit); err != nil || b.Ready() >= expected {
-		return b.Selection, err
+func (b Batch) Select(ctx context.Context, log store.WorkerStore, r Ruling, expected int) (*Selection, error) {
+	c := b.newCollector(r)
+	if err := b.eachJob(ctx, log, c.visit); err != nil || c.Ready() >= expected {
+		return c.Selection, err
 	}
 
 	// The others are being retried, have another reason now, or were decided.
-	if err := b.visitOthers(ctx, log, func(store.Entry) bool { return true }); err != nil || b.Ready() >= expected {
-		return b.Selection, err
+	if err := c.visitOthers(ctx, log, func(store.Entry) bool { return true }); err != nil || c.Ready() >= expected {
+		return c.Selection, err
 	}
-	return b.Selection, eachDecided(ctx, log, q.Seen, func(h store.History) error {
-		if b.visited[h.Job] || !jobPattern(q.Job).matches(h.Job) {
+	return c.Selection, eachDecided(ctx, log, b.Seen, func(h store.History) error {
+		if c.visited[h.Job] || !b.HasJob(h.Job) {
 			return nil
 		}
-		return b.visit(NewTimeline(h))
+		return c.visit(Listed{Timeline: NewTimeline(h)})
 	})
 }
 
@@ -109,91 +113,80 @@ func (s *Selection) NameEnded(ctx context.Context, log store.WorkerStore) {
 	ctx, cancel := context.WithTimeout(ctx, maxNamingTime)
 	defer cancel()
 
-	q := s.query
-	b := q.newBatch(s.Ruling)
+	b := s.batch
+	c := b.newCollector(s.Ruling)
 	err := ViewEach(ctx, log, true, func(h store.History) error {
 		n := len(h.Records)
-		if n == 0 || h.Records[n-1].CommitMS <= q.Seen.UnixMilli() || s.visited[h.Job] || !jobPattern(q.Job).matches(h.Job) {
+		if n == 0 || h.Records[n-1].CommitMS <= b.Seen.UnixMilli() || s.visited[h.Job] || !b.HasJob(h.Job) {
 			return nil
 		}
-		return b.visit(NewTimeline(h))
+		return c.visit(Listed{Timeline: NewTimeline(h)})
 	})
 	s.gaveUp = err != nil
 
 	var missed []string // They were between two states when the selection was made.
-	for _, r := range b.ready {
+	for _, r := range c.ready {
 		missed = append(missed, r.id())
 	}
-	s.ended = b.skippedWith(missed)
+	s.ended = c.skippedWith(missed)
 }
 
-// batch collects the requests that matched a query at the time when the operator looked.
-type batch struct{ *Selection }
+// collector collects the requests that matched a query at the time when the operator looked.
+type collector struct{ *Selection }
 
-func (q Query) newBatch(r Ruling) *batch {
-	s := q.newSelection(r)
+func (b Batch) newCollector(r Ruling) *collector {
+	s := b.newSelection(r)
 	s.visited = map[string]bool{} // A job that moves on to its next action is listed again.
-	return &batch{s}
+	return &collector{s}
 }
 
 // visitOthers visits the open jobs that don't match the query now, but are worth reading.
-func (b *batch) visitOthers(ctx context.Context, log store.WorkerStore, isWorthReading func(store.Entry) bool) error {
-	q := b.query
-	wider := q
-	wider.State = AnyState
-	wider.Reason = ""
-	wider.Failure = ""
-	wider.Auto = nil
-	wider.After = Cursor{}
-
-	return wider.eachBatch(ctx, log, func(entries []store.Entry) error {
-		entries = slices.DeleteFunc(entries, func(e store.Entry) bool { return b.visited[e.Job] || e.Events <= eventsOfRequest || !isWorthReading(e) })
-		return eachRead(q.readEntries(ctx, log, entries), b.visit)
-	})
+func (c *collector) visitOthers(ctx context.Context, log store.WorkerStore, isWorthReading func(store.Entry) bool) error {
+	return c.batch.EachOther(ctx, log, func(e store.Entry) bool { return !c.visited[e.Job] && isWorthReading(e) }, c.visit)
 }
 
 // visit adds the requests of a job that matched.
-func (b *batch) visit(t *Timeline) error {
-	if b.visited[t.ID] {
+func (c *collector) visit(t Listed) error {
+	if c.visited[t.ID] {
 		return nil
 	}
-	b.visited[strings.Clone(t.ID)] = true
+	c.visited[strings.Clone(t.ID)] = true
 
-	q := b.query
+	b := c.batch
 	if t.Err != nil {
-		if q.rowsOf(t) != nil && b.Verdict != Cancel {
-			b.Answers.add(t.ID, Answer{Result: Impossible})
+		if b.RowsOf(t) != nil && c.Verdict != Cancel {
+			c.Answers.add(t.ID, Answer{Result: Impossible})
 		}
 		return nil
 	}
 
-	then := t.upTo(t.eventsAt(q.Seen))
+	then := t.At(b.Seen)
 	var points []Point
-	for _, row := range q.rowsOf(then) {
-		a := row.subject
+	for _, row := range b.RowsOf(then) {
+		a := row.Action
 		switch {
 		case a == nil:
-		case b.leaves(a) && t.Job.Action(a.ID).Contradiction == nil:
+		case c.leaves(a) && t.Job.Action(a.ID).Contradiction == nil:
 			// A contradiction that was left out is no part of the batch, even once somebody has closed it.
-		case q.resolving(then, a).LeftBy(b.Verdict) == 0:
-			points = append(points, then.Current(a.ID))
+		case b.resolving(then, a).LeftBy(c.Verdict) == 0:
+			points = append(points, Current(then.Timeline, a.ID))
 		case t.Job.Action(a.ID).Status.Open():
-			b.Answers.add(a.ID, Answer{Result: MayResolve})
+			c.Answers.add(a.ID, Answer{Result: MayResolve})
 		}
 	}
 
-	for i, answer := range b.Add(t, points...) {
+	for i, answer := range c.Add(t.Timeline, points...) {
 		if answer.Result == Lands || answer.Result == Busy || answer.Result == Impossible {
-			r := q.resolving(then, then.Job.Action(points[i].Action))
-			b.Resolving.Holds += r.Holds
-			b.Resolving.InDoubt += r.InDoubt
+			r := b.resolving(then, then.Action(points[i].Action))
+			c.Resolving.Holds += r.Holds
+			c.Resolving.InDoubt += r.InDoubt
 		}
 	}
 
-	if then != t && b.Verdict == Cancel {
-		for _, row := range q.rowsOf(t) {
-			if row.CanCancel() && !b.has[row.subject.ID] {
-				b.Newer++
+	if then.Timeline != t.Timeline && c.Verdict == Cancel {
+		for _, row := range b.RowsOf(t) {
+			if row.Action.CanCancel() && !c.has[row.Action.ID] {
+				c.Newer++
 			}
 		}
 	}

@@ -54,7 +54,7 @@ func TestDryRunOnBusyLog(t *testing.T) {
 		for _, job := range []string{"plain", "late", "retried"} {
 			do(job)
 		}
-		q := explain.Query{Auto: new(true), Seen: time.Now()}
+		b := explain.Batch{Auto: new(true), Seen: time.Now()}
 
 		// One is being retried just as the dry run looks, and another hold is too new for it.
 		time.Sleep(time.Millisecond)
@@ -66,12 +66,12 @@ func TestDryRunOnBusyLog(t *testing.T) {
 		defer time.Sleep(time.Minute)
 
 		reject := explain.Ruling{Verdict: history.Reject, By: "ada"}
-		dryRun, err := q.DryRun(ctx, lateLog{log, "late", time.Now().Add(500 * time.Millisecond)}, reject)
+		dryRun, err := b.DryRun(ctx, lateLog{log, "late", time.Now().Add(500 * time.Millisecond)}, reject)
 		require.NoError(t, err)
 		require.Equal(t, 3, dryRun.Ready())
 
 		do("newer")
-		s, err := q.Select(ctx, log, reject, dryRun.Ready())
+		s, err := b.Select(ctx, log, reject, dryRun.Ready())
 		require.NoError(t, err)
 		require.True(t, s.Approve(dryRun.Ready()))
 	})

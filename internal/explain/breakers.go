@@ -6,7 +6,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/intentlog/intentlog/internal/ids"
 	"github.com/intentlog/intentlog/internal/limit"
 	"github.com/intentlog/intentlog/internal/storeadmin"
 	"github.com/intentlog/intentlog/store"
@@ -29,7 +28,7 @@ func openBreakers(ctx context.Context, log store.WorkerStore, q Query) ([]limit.
 	}
 
 	running := slices.DeleteFunc(workers, func(w store.Incarnation) bool { return w.Silent > staleHeartbeat })
-	return slices.DeleteFunc(limit.BreakersOf(running), func(b limit.Breaker) bool { return !ids.MatchesTarget(q.Target, b.Target) && !b.Covers(q.Target) }), nil
+	return slices.DeleteFunc(limit.BreakersOf(running), func(b limit.Breaker) bool { return !q.HasTarget(b.Target) && !b.Covers(q.Target) }), nil
 }
 
 func hasBreaker(breakers []limit.Breaker, target string) bool {
@@ -63,7 +62,7 @@ func (o *Overview) describeBreakers(oldestFirst []limit.Breaker) []string {
 		problem := name + " keeps failing (" + strings.Join(failing, ", ") + ")."
 		remedy := "the service responds again"
 		if slices.Equal(failing, []string{limit.ReadyEndpoint}) {
-			problem = name + " isn't ready: the program's health check keeps failing, so the service is down or paused, or that check is wrong."
+			problem = name + " isn't ready: the program's health check keeps failing, so the service is down, or that check is wrong."
 			remedy = "the check passes"
 		}
 		warnings = append(warnings, problem+" Its circuit breaker has been open since "+Clock(b.Since, time.Now())+", and "+

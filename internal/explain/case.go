@@ -1,15 +1,11 @@
 package explain
 
 import (
-	"cmp"
-	"net/url"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/intentlog/intentlog/internal/decide"
-	"github.com/intentlog/intentlog/internal/headers"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/receipt"
 )
@@ -38,48 +34,57 @@ type Case struct {
 	mayLeaveSandbox bool
 }
 
-// CaseOf describes the hold of a job, or returns nil if the job isn't on hold. A job that can't be
-// read also gets a Case, but one without an ID.
-func CaseOf(t *Timeline) *Case {
-	if t.State() == Damaged || t.State() == Newer {
-		c := &Case{Reason: history.ReasonOf(t.Err), Known: []string{Line(t.Err.Error(), 500)}}
-		c.Title, c.Next = describeHold(c.Reason, "", false)
-		return c
-	}
-	if t.State() != OnHold {
+// CaseOfUnreadable describes a job that is damaged or of a newer version, and returns nil for any
+// other. The Case has no ID.
+func CaseOfUnreadable(t *Timeline) *Case {
+	if t.State() != Damaged && t.State() != Newer {
 		return nil
 	}
 
-	a := t.Subject()
-	c := &Case{Name: Plain(t.Name()), Service: ServiceName(a.Target()), MayHaveArrived: a.MayHaveArrived(), Clues: cluesOf(a)}
-	if t.HideMessages {
+	c := &Case{Reason: history.ReasonOf(t.Err), Known: []string{Line(t.Err.Error(), 500)}}
+	c.Title, c.Next = describeHold(c.Reason, "", false)
+	return c
+}
+
+// CaseOf describes the hold of an action, or returns nil if a is nil or isn't on hold.
+//
+// If hide is true, it omits values from bodies, and the messages of services. Those count as payload,
+// because a service often quotes the part of a request that it refuses.
+func CaseOf(a *Action, hide bool) *Case {
+	if a == nil || a.State() != OnHold {
+		return nil
+	}
+
+	t := a.Timeline
+	c := &Case{Name: Plain(a.Name()), Service: ServiceName(a.Target()), MayHaveArrived: a.MayHaveArrived(), Clues: cluesOf(a.Action)}
+	if hide {
 		c.Clues.Fields = nil
 	}
 	if a.Contradiction != nil {
-		c.describeContradiction(t, a)
+		c.describeContradiction(a)
 		return c
 	}
 
-	if a == t.Job.Open() { // After a restore, the actions behind it are held too.
+	if a.Action == t.Job.Open() { // After a restore, the actions behind it are held too.
 		c.ID = a.HoldID
 	}
 	c.Reason = a.Hold.Reason
 	c.Since = time.UnixMilli(a.HeldMS)
-	c.Title, c.Next = describeHoldOf(a)
+	c.Title, c.Next = describeHoldOf(a.Action)
 	c.LeftSandbox = a.Hold.LeftSandbox
-	c.mayLeaveSandbox = mayLeaveSandbox(a)
+	c.mayLeaveSandbox = mayLeaveSandbox(a.Action)
 	c.Known = []string{
-		Clock(time.UnixMilli(a.EmittedMS), t.Now) + ": The request was saved. " + c.arrival(a),
-		strings.TrimSpace(Clock(c.Since, t.Now) + ": It was put on hold. " + evidenceOf(a, t.HideMessages)),
+		Clock(time.UnixMilli(a.EmittedMS), t.Now) + ": The request was saved. " + c.arrival(a.Action),
+		strings.TrimSpace(Clock(c.Since, t.Now) + ": It was put on hold. " + evidenceOf(a.Action, hide)),
 	}
 
-	f := t.facts(a)
+	f := a.Facts()
 	if f.IsPastExpires() && decide.AutoResolves(c.Reason, a.Hold.Manual) {
 		// The hold was recorded before the expiry, and its usual advice is to wait for a retry.
 		c.Next = "The request has since expired and won't be sent again. The worker checks it automatically."
 	}
-	if IsStopped(a) {
-		c.describeStop(t, a)
+	if IsStopped(a.Action) {
+		c.describeStop(a)
 	}
 	c.describeRetry(f)
 	if !a.Hold.Manual && !c.LeftSandbox {
@@ -89,7 +94,8 @@ func CaseOf(t *Timeline) *Case {
 }
 
 // describeContradiction describes a hold for evidence that contradicts the log.
-func (c *Case) describeContradiction(t *Timeline, a *history.Action) {
+func (c *Case) describeContradiction(a *Action) {
+	t := a.Timeline
 	c.ID = a.HoldID
 	c.Reason = a.Contradiction.Reason
 	c.Since = time.UnixMilli(a.HeldMS)
@@ -105,7 +111,7 @@ func (c *Case) describeContradiction(t *Timeline, a *history.Action) {
 	// The program may have acted on the outcome that is now in question, such as by trying another
 	// card.
 	var later []string
-	for _, next := range t.Job.After(a) {
+	for _, next := range t.Job.After(a.Action) {
 		later = append(later, Line(next.ID, 310)+" ("+strings.ToLower(string(StateOf(&next)))+")")
 	}
 	if later != nil {
@@ -113,7 +119,7 @@ func (c *Case) describeContradiction(t *Timeline, a *history.Action) {
 			". Any that haven't been sent will be sent once you decide, so first cancel those that are no longer wanted.")
 	}
 
-	f := t.facts(a)
+	f := a.Facts()
 	c.NoRetry = f.CheckDecision(history.Retry).Error()
 	if err := f.CheckDecision(history.Reject); err != nil {
 		c.NoReject = err.Error()
@@ -297,53 +303,9 @@ func Choices(service string, inDoubt, withRetry bool) []Choice {
 	return all
 }
 
-// Clues help an operator find a request in the service's records.
-type Clues struct {
-	Words   string  // where the contract says to look, if that is a sentence
-	Link    string  // where the contract says to look, if that is a URL
-	Key     string  // the idempotency key; empty if it wasn't sent to the service
-	In      string  // the part of the request that contained the key
-	Caution string  // a warning to show with the key
-	Fields  []Field // the most distinctive values in the body
-}
-
-// Any reports whether there is a clue.
-func (c Clues) Any() bool { return c.Words+c.Link+c.Key != "" || len(c.Fields) > 0 }
-
-var passwordName = regexp.MustCompile(`(?i)pass(w|$)|pwd|secret|api.?key|access.?token`)
-
-// cluesOf returns the values that an operator can search for.
-func cluesOf(a *history.Action) Clues {
-	req := RequestOf(a)
-	hold := cmp.Or(a.Contradiction, &a.Hold)
-	c := Clues{Words: Line(hold.Where, 1000), Fields: distinctive(Fields(req.Intent), 8)}
-	c.Key, c.In = sentKey(a, &req)
-	if c.Key != "" {
-		c.Caution = ServiceName(req.Target) + " may not display this ID, so not finding it doesn't prove that nothing happened."
-	}
-
-	u, err := url.Parse(hold.Where)
-	isWeb := err == nil && (u.Scheme == "https" || u.Scheme == "http")
-	if isWeb && u.Host != "" {
-		// Redact only obvious secrets. A parameter such as "key" may be what the link searches for.
-		c.Words = ""
-		c.Link = headers.RedactFunc(u.String(), func(name, _ string) bool { return passwordName.MatchString(name) })
-	}
-	return c
-}
-
-// sentKey returns the action's idempotency key and the part of the request that contained it. Both
-// are empty if the key wasn't sent. Showing it anyway would be dangerous: an operator could search
-// for it, find nothing, and conclude that the request had no effect.
-func sentKey(a *history.Action, req *history.Request) (key, part string) {
-	key = cmp.Or(req.Terms.Key, a.ID)
-	switch {
-	case cmp.Or(a.Contradiction, &a.Hold).KeyHeader != "" && req.Terms.KeyHeader != "-": // the contract may have changed since the request
-		return key, "header " + cmp.Or(req.Terms.KeyHeader, "Idempotency-Key")
-	case strings.Contains(string(req.Payload), key):
-		return key, "body"
-	case strings.Contains(req.Path, key):
-		return key, "path"
-	}
-	return "", ""
-}
+// CheckElsewhere is the message for an operator who requests a check when [HasSchedule] is false.
+// It says why that fails, and what to do instead.
+const CheckElsewhere = "On Fluss, a request for a check can't reach another process. " +
+	"Use the console of the process that does the background work (the one that calls Run), " +
+	"or restart that process, which is the only way for intentctl proxy. " +
+	"A recovery loop checks holds on each pass anyway."

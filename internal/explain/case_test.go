@@ -101,7 +101,7 @@ func TestCase(t *testing.T) {
 				require.Error(t, err)
 				time.Sleep(time.Hour)
 				timeline := recovered(t, w)
-				got := explain.CaseOf(timeline)
+				got := caseOf(timeline)
 				require.Equal(t, c.reason, got.Reason)
 				require.Equal(t, c.offers, offered(got))
 				for _, want := range c.says {
@@ -111,7 +111,7 @@ func TestCase(t *testing.T) {
 				held, err := w.Holds(t.Context())
 				require.NoError(t, err)
 				require.Equal(t, held[0].MayHaveArrived, got.MayHaveArrived)
-				require.Equal(t, held[0].MayHaveArrived, timeline.CancelVerdict(timeline.Subject()) != explain.Cancel)
+				require.Equal(t, held[0].MayHaveArrived, timeline.Foremost().CancelVerdict() != explain.Cancel)
 				err = w.Resolve(t.Context(), got.ID, intentlog.Resolution{Verdict: intentlog.Resend, By: "ada", Why: "test"})
 				require.Equal(t, err == nil, got.Allows("retry"))
 			})
@@ -125,9 +125,9 @@ func TestCaseSafeUntil(t *testing.T) {
 		w := open(t, memstore.New(nil), intentlog.Target{Send: lose, Contract: receipt.Contract{KeyTTL: 10 * time.Hour}})
 		require.NoError(t, w.Enqueue(t.Context(), "j", "pay", intent.POST("bank", "/", nil)))
 		time.Sleep(5 * time.Hour)
-		require.Contains(t, explain.CaseOf(recovered(t, w)).Safe, "until 14:00 UTC")
+		require.Contains(t, caseOf(recovered(t, w)).Safe, "until 14:00 UTC")
 		time.Sleep(9 * time.Hour)
-		c := explain.CaseOf(read(t, w))
+		c := caseOf(read(t, w))
 		require.Empty(t, c.Safe)
 		require.Contains(t, c.Risk, "may have forgotten")
 	})
@@ -166,7 +166,7 @@ func TestCaseLastLookup(t *testing.T) {
 	for _, message := range []string{"status 500", "connection reset"} {
 		require.NoError(t, w.Close())
 		w = open(t, w.Log(), intentlog.Target{Send: lose, Contract: receipt.Contract{Lookup: failing(errors.New(message))}})
-		require.Contains(t, explain.CaseOf(recovered(t, w)).Known[1], "Result of checking with Bank: "+message)
+		require.Contains(t, caseOf(recovered(t, w)).Known[1], "Result of checking with Bank: "+message)
 	}
 }
 
@@ -192,9 +192,8 @@ func TestLookupStatusIsLabeled(t *testing.T) {
 	require.Equal(t, "lookup: status 503", held[0].Message)
 
 	timeline := read(t, w)
-	require.Contains(t, explain.CaseOf(timeline).Known[1], "Result of checking with Bank: status 503.")
-	timeline.HideMessages = true
-	require.Contains(t, explain.CaseOf(timeline).Known[1], "Detail: status 504.")
+	require.Contains(t, caseOf(timeline).Known[1], "Result of checking with Bank: status 503.")
+	require.Contains(t, explain.CaseOf(timeline.Foremost(), true).Known[1], "Detail: status 504.")
 
 	require.NoError(t, w.Close())
 	decisions, err := recovery.Recover(t.Context(), w.Log(), nil, &recovery.Options{Targets: intentlog.Targets{"bank": target}, Alone: true})
@@ -207,7 +206,7 @@ func TestCasePasswordInError(t *testing.T) {
 		Send: failing(&url.Error{Op: "Post", URL: "https://bank.example/pay?id=7&password=swordfish&api_key=swordfish", Err: io.EOF}),
 	})
 	hold(t, w, "pay", nil)
-	require.Contains(t, strings.Join(explain.CaseOf(read(t, w)).Known, " "), `"https://bank.example/xxxxx": EOF`)
+	require.Contains(t, strings.Join(caseOf(read(t, w)).Known, " "), `"https://bank.example/xxxxx": EOF`)
 }
 
 func TestCaseKeyAddedLater(t *testing.T) {
@@ -217,14 +216,14 @@ func TestCaseKeyAddedLater(t *testing.T) {
 	hold(t, w, "pay", nil)
 	require.NoError(t, w.Close())
 	w = open(t, w.Log(), intentlog.Target{Base: bank.URL, Contract: receipt.Contract{Lookup: lose}})
-	require.Empty(t, explain.CaseOf(recovered(t, w)).Clues.Key, "the request was sent without a key")
+	require.Empty(t, caseOf(recovered(t, w)).Clues.Key, "the request was sent without a key")
 }
 
 func TestCaseContractWeakened(t *testing.T) {
 	w := open(t, memstore.New(nil), intentlog.Target{Send: lose, Contract: receipt.Contract{KeyTTL: 24 * time.Hour}})
 	hold(t, w, "pay", nil)
-	require.Empty(t, explain.CaseOf(read(t, w)).Risk)
+	require.Empty(t, caseOf(read(t, w)).Risk)
 	require.NoError(t, w.Close())
 	w = open(t, w.Log(), intentlog.Target{Send: lose, Contract: receipt.Contract{Lookup: absent}})
-	require.NotEmpty(t, explain.CaseOf(recovered(t, w)).Risk)
+	require.NotEmpty(t, caseOf(recovered(t, w)).Risk)
 }

@@ -1,7 +1,6 @@
 package explain
 
 import (
-	"cmp"
 	"slices"
 	"strings"
 	"time"
@@ -30,9 +29,15 @@ var verbs = map[string]string{
 	reportSucceeded: "Reported as succeeded", reportFailed: "Reported as failed", reportOther: "Result reported",
 }
 
-// Decision is a [Ruling] that the log has saved, or an operator's report.
+// Verb says what a verdict has done, such as "Rejected".
+func Verb(verdict string) string { return verbs[verdict] }
+
+// Decision is what an operator has decided or reported, as the log has saved it.
 type Decision struct {
-	Ruling
+	Verdict   string // a decision of package history, [Cancel], [GiveUp], or a kind of report
+	By, Why   string
+	Reference string // the service's ID for the effect
+
 	ID     string // of the event
 	Action string // empty if it is about the whole job
 	At     time.Time
@@ -66,7 +71,7 @@ func decisionOf(r *store.Record) *Decision {
 		return nil
 	}
 
-	d := &Decision{Ruling: Ruling{By: doc.By, Reference: doc.Reference}, ID: r.EventID, Action: r.ActionID, At: time.UnixMilli(r.CommitMS).UTC()}
+	d := &Decision{By: doc.By, Reference: doc.Reference, ID: r.EventID, Action: r.ActionID, At: time.UnixMilli(r.CommitMS).UTC()}
 	isCanceled := r.Type == store.ActionRejected && doc.Reason == string(receipt.ReasonCanceled)
 	switch {
 	case r.Type == store.HoldResolved:
@@ -126,7 +131,7 @@ func lastEvent(records []store.Record, action string) *store.Record {
 
 // lastDecision returns the latest decision that matches, or nil.
 func (t *Timeline) lastDecision(matches func(*Decision) bool) *Decision {
-	for _, d := range slices.Backward(t.decided) {
+	for _, d := range slices.Backward(t.Decisions) {
 		if matches(d) {
 			return d
 		}
@@ -134,25 +139,14 @@ func (t *Timeline) lastDecision(matches func(*Decision) bool) *Decision {
 	return nil
 }
 
-// Decision returns the decision that a search has found, or else the latest one about the row's
-// request or, if it has none, about its job. It returns nil if there is none.
-func (t *Timeline) Decision() *Decision {
-	return cmp.Or(t.decision, t.latestDecision())
-}
-
-func (t *Timeline) latestDecision() *Decision {
-	var action string
-	if a := t.request(); a != nil {
-		action = a.ID
-	}
+// DecisionOn returns the latest decision about an action or, if that is empty, about the job itself.
+// It returns nil if there is none.
+func (t *Timeline) DecisionOn(action string) *Decision {
 	return t.lastDecision(func(d *Decision) bool { return d.Action == action })
 }
 
-// isSuperseded reports whether the row is about a decision that another one has followed. The
-// action's message and reference may then be the later operator's.
-func (t *Timeline) isSuperseded() bool {
-	return t.decision != nil && t.decision != t.latestDecision()
-}
+// Decision returns the latest decision about the action, or nil.
+func (a *Action) Decision() *Decision { return a.Timeline.DecisionOn(a.ID) }
 
 // DecisionByID returns the decision that an event records, or nil.
 func (t *Timeline) DecisionByID(event string) *Decision {
@@ -195,31 +189,8 @@ func (d *Decision) Named() string {
 	return "“" + Plain(name) + "”: " + d.String()
 }
 
-// IfWrong says what to do if the decision turns out to be wrong.
-func (d *Decision) IfWrong() string {
-	if d.closesDuplicate {
-		return ifDuplicateRemains("the service")
-	}
-	if d.wasUnsent && d.Verdict == history.Retry {
-		return ""
-	}
-	return IfWrong(d.Verdict, "the service")
-}
-
-// ifDuplicateRemains says what to do if a hold about a second effect was closed too early.
-func ifDuplicateRemains(service string) string {
-	return "If the duplicate turns out to be still in effect, undo it at " + service + "."
-}
-
-// IfWrong says what to do if a verdict on a hold turns out to be wrong. It is empty for others.
-func IfWrong(verdict, service string) string {
-	switch verdict {
-	case history.Confirm:
-		return "If it turns out not to have happened, do it manually at " + service + ", because it won't be sent again."
-	case history.Reject:
-		return "If it turns out to have happened, undo it at " + service + "."
-	case history.Retry:
-		return "If it happens twice, undo one of the two at " + service + "."
-	}
-	return ""
+// Bulk summarizes one decision that was applied to many requests.
+type Bulk struct {
+	*Decision
+	N int
 }

@@ -4,14 +4,10 @@ import (
 	"cmp"
 	"encoding/csv"
 	"errors"
-	"fmt"
 	"io"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
-	"unicode"
-	"unicode/utf16"
 
 	"github.com/intentlog/intentlog/internal/engine"
 	"github.com/intentlog/intentlog/internal/headers"
@@ -26,35 +22,36 @@ var columns = []string{
 
 // exportRow returns a row's values by column. If hide is true, it omits everything that comes from
 // the body of a request or response.
-func exportRow(t *Timeline, hide bool) map[string]string {
-	row := map[string]string{"state": string(t.State()), "failure": t.Failure(), "job": t.ID}
+func exportRow(r Row, hide bool) map[string]string {
+	t := r.Timeline
+	row := map[string]string{"state": string(r.State()), "failure": r.Failure(), "job": t.ID}
 	setTime := func(column string, at time.Time) {
 		if !at.IsZero() {
 			row[column] = at.UTC().Format(time.RFC3339)
 		}
 	}
 
-	if t.subject != nil { // The state of a job, such as "Given up", isn't that of its last action.
-		row["action"] = t.Name()
+	if r.Action != nil {
+		row["action"] = r.Action.Name()
 	}
-	if a := t.request(); a != nil {
-		req := RequestOf(a)
+	if a := r.request; a != nil {
+		req := RequestOf(a.Action)
 		row["target"] = req.Target
 		row["method"] = req.Method
 		row["path"] = req.Path
-		row["id_at_service"], _ = sentKey(a, &req)
+		row["id_at_service"], _ = sentKey(a.Action, &req)
 		setTime("requested", time.UnixMilli(a.EmittedMS))
 		setTime("expires", req.Expires)
 
-		outcome := engine.Recorded(t.Job, a)
+		outcome := engine.Recorded(t.Job, a.Action)
 		if a.Status != history.Requested {
 			row["reason"] = string(outcome.Reason)
 		}
 		if a.Status.Open() && a.Accepted != "" {
 			setTime("pending_since", time.UnixMilli(a.AcceptedMS))
 			setTime("overdue", a.Overdue())
-			if !t.noSchedule {
-				setTime("next_check", t.entry.Due)
+			if !r.Next.IsGuess {
+				setTime("next_check", r.Next.Due)
 			}
 		}
 
@@ -66,23 +63,23 @@ func exportRow(t *Timeline, hide bool) map[string]string {
 			row["currency"] = strings.TrimSpace(sum.currency + " " + sum.unit)
 			row["request"] = cmp.Or(JoinFields(firstFields(fields)), string(req.Payload))
 		}
-		if !hide && !t.isSuperseded() {
+		if !hide && !r.isSuperseded {
 			row["message"] = outcome.Message
 		}
 		if a.Erased {
 			row["request"] = history.ErasedReason
 		}
 		row["name"] = partyOf(fields, req.Header).Value
-		row["reference"] = t.reference()
+		row["reference"] = r.reference()
 	}
-	if t.finding != nil && len(t.finding.values) > 0 {
-		row["match"] = matchNames[t.finding.match]
+	if r.Finding != nil && len(r.Finding.values) > 0 {
+		row["match"] = r.Finding.match.name()
 	}
 
-	if d := t.Decision(); d != nil {
+	if d := r.Decision; d != nil {
 		row["decision"] = d.Verdict
 		row["decided_by"] = d.By
-		row["why"] = lineBreaks.Replace(d.Why)
+		row["why"] = unifyBreaks(d.Why)
 		setTime("decided_at", d.At)
 		if !hide {
 			row["why"] = cmp.Or(row["why"], d.Message)
@@ -116,7 +113,7 @@ const (
 //
 // If each fails before the first row, Export writes nothing. If it fails later, the output ends
 // with a line that says so, because whoever opens the file may never see the error.
-func Export(w io.Writer, format Format, hide bool, each func(func(*Timeline) error) error) error {
+func Export(w io.Writer, format Format, hide bool, each func(func(Row) error) error) error {
 	if format == JSON {
 		return exportJSON(w, hide, each)
 	}
@@ -127,11 +124,11 @@ func Export(w io.Writer, format Format, hide bool, each func(func(*Timeline) err
 func incomplete(err error) string { return "This export is incomplete: " + Line(err.Error(), 300) }
 
 // exportJSON leaves the array unclosed after an error, so that a partial export doesn't parse.
-func exportJSON(w io.Writer, hide bool, each func(func(*Timeline) error) error) error {
+func exportJSON(w io.Writer, hide bool, each func(func(Row) error) error) error {
 	separator := "[\n"
 	hasRows := false
-	err := each(func(t *Timeline) error {
-		text, err := history.Encode(exportRow(t, hide))
+	err := each(func(r Row) error {
+		text, err := history.Encode(exportRow(r, hide))
 		if err != nil {
 			return err
 		}
@@ -152,7 +149,7 @@ func exportJSON(w io.Writer, hide bool, each func(func(*Timeline) error) error) 
 	return err
 }
 
-func exportCSV(w io.Writer, format Format, hide bool, each func(func(*Timeline) error) error) error {
+func exportCSV(w io.Writer, format Format, hide bool, each func(func(Row) error) error) error {
 	table := csv.NewWriter(w) // It buffers the header until there are rows, or until Flush.
 	header := slices.Clone(columns)
 	if format == Spreadsheet {
@@ -163,8 +160,8 @@ func exportCSV(w io.Writer, format Format, hide bool, each func(func(*Timeline) 
 	}
 
 	hasRows := false
-	err := each(func(t *Timeline) error {
-		row := exportRow(t, hide)
+	err := each(func(r Row) error {
+		row := exportRow(r, hide)
 		cells := make([]string, len(columns))
 		for i, name := range columns {
 			cells[i] = cellOf(name, row[name], format)
@@ -181,66 +178,4 @@ func exportCSV(w io.Writer, format Format, hide bool, each func(func(*Timeline) 
 	}
 	table.Flush()
 	return errors.Join(err, table.Error())
-}
-
-// numeric matches what a spreadsheet reads as a number.
-var numeric = regexp.MustCompile(`^[+-]?(\d+\.?\d*|\.\d+)([eE][+-]?\d+)?$`)
-
-// valueWords matches the words that a spreadsheet accepts in a number, a time or a date. It has the
-// months in the languages that share our alphabet most widely.
-var valueWords = regexp.MustCompile(`(?i)^(e|t|z|[ap]m?|st|nd|rd|th|(mon|tues?|wed(nes)?|thu(rs)?|fri|sat(ur)?|sun)(day)?|` +
-	`jan(uary?|v(ier)?)?|feb(ruary?)?|mar(ch|s|zo)?|apr(il)?|may|june?|july?|aug(ust)?|sep(t(ember)?)?|o[ck]t(ober)?|nov(ember)?|de[cz](ember)?|` +
-	`ene|gen|f[eé]vr?|m[aä]rz?|mrz|mrt|a[bv]r|ma[gi]|mei|giu|lug|jun[in]|jui[ln]|juli|ago|ao[uû]t|set|ott|out|d[ié]c)$`)
-
-// looksLikeValue reports whether a spreadsheet may read a text as a number, a date, a time or a
-// Boolean, as it does 007, 1e5, 12-3 and MAR-01.
-func looksLikeValue(text string) bool {
-	const maxLength = 300 // Excel reads no longer text as a number.
-	if strings.EqualFold(text, "true") || strings.EqualFold(text, "false") {
-		return true
-	}
-	if len(text) > maxLength || !strings.ContainsFunc(text, unicode.IsDigit) || strings.ContainsAny(text, `_#"{[\`) {
-		return false
-	}
-
-	words := strings.FieldsFunc(text, func(c rune) bool { return !unicode.IsLetter(c) })
-	return len(words) <= 4 && !slices.ContainsFunc(words, func(word string) bool { return !valueWords.MatchString(word) })
-}
-
-// typedColumns are those that a spreadsheet should read as numbers or times.
-var typedColumns = []string{"amount", "failure", "requested", "decided_at", "expires", "pending_since", "next_check", "overdue"}
-
-// cellOf returns a value as a cell of a CSV file. An apostrophe keeps a spreadsheet from taking a
-// text for a formula, or from changing an ID.
-func cellOf(column, value string, format Format) string {
-	const maxCell = 30_000                      // characters; Excel's limit is a little higher
-	if column == "why" || column == "message" { // The message of a rejection is the operator's reason.
-		value = Lines(lineBreaks.Replace(value))
-	} else {
-		value = Line(value, maxCell)
-	}
-
-	start := strings.TrimSpace(value)
-	isFormula := start != "" && strings.ContainsRune("=+-@", rune(start[0])) && (column != "amount" || !numeric.MatchString(start))
-	if isFormula || (format == Spreadsheet && !slices.Contains(typedColumns, column) && looksLikeValue(start)) {
-		return "'" + value
-	}
-	return value
-}
-
-// invisible matches characters that encoding/json doesn't escape, but that can move a terminal's
-// cursor or change the direction of text.
-var invisible = regexp.MustCompile(`[^\pL\pM\pN\pP\pS\p{Zs}\n]`)
-
-// EscapeInvisible makes JSON safe to print, without changing its value.
-func EscapeInvisible(text string) string {
-	if !strings.ContainsFunc(text, isHidden) {
-		return text
-	}
-	return invisible.ReplaceAllStringFunc(text, func(char string) (escaped string) {
-		for _, unit := range utf16.Encode([]rune(char)) {
-			escaped += fmt.Sprintf(`\u%04x`, unit)
-		}
-		return escaped
-	})
 }

@@ -21,7 +21,7 @@ func TestExportRejectionAndGiveUp(t *testing.T) {
 	require.NoError(t, w.GiveUp(t.Context(), "j", intentlog.Cancellation{By: "bob", Why: "it loops"}))
 
 	var out bytes.Buffer
-	require.NoError(t, explain.Export(&out, explain.CSV, false, func(fn func(*explain.Timeline) error) error {
+	require.NoError(t, explain.Export(&out, explain.CSV, false, func(fn func(explain.Row) error) error {
 		return explain.Search{Decided: time.Now().Add(-time.Hour)}.Each(t.Context(), w.Log(), fn)
 	}))
 	rows, err := csv.NewReader(&out).ReadAll()

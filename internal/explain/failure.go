@@ -3,7 +3,6 @@ package explain
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"regexp"
 	"slices"
 	"strconv"
@@ -93,19 +92,16 @@ func statusOf(h *history.Hold) string {
 	return strconv.Itoa(h.Code)
 }
 
-// Failure returns the failure of the job's hold, or an empty string if the job isn't on hold.
+// Failure returns the failure of the action's hold, or an empty string if it isn't on hold.
 //
 // It covers every request that may have arrived, not just the last. Otherwise an email that was
 // delivered before its connection broke, and whose retry got a 503, would be selected along with
 // those that only ever got a 503. Nor is the last hold enough for a single request, because a later
 // check can replace it with one that says nothing about the response.
-func (t *Timeline) Failure() string {
-	if t.State() != OnHold {
-		return ""
-	}
-
-	a := t.Subject()
+func (a *Action) Failure() string {
 	switch {
+	case a.State() != OnHold:
+		return ""
 	case a.Contradiction != nil || a.Accepted != "":
 		return noFailure
 	case !a.MayHaveArrived():
@@ -113,64 +109,10 @@ func (t *Timeline) Failure() string {
 	}
 
 	var parts []string
-	for _, r := range t.sent {
+	for _, r := range a.Timeline.sent {
 		if r.action == a.ID {
 			parts = append(parts, r.failure())
 		}
 	}
 	return cmp.Or(joinFailures(parts), unrecorded)
-}
-
-// Mix counts holds by their failure. The zero Mix is empty.
-type Mix struct{ shares map[string]Share }
-
-// Share is the part of a [Mix] that has one failure.
-type Share struct {
-	Failure string
-	Holds   int
-	Example string // the first of the jobs
-}
-
-// MixOf returns the mix of those jobs that are on hold.
-func MixOf(timelines []*Timeline) (m Mix) {
-	for _, t := range timelines {
-		m.add(t.Failure(), t.ID)
-	}
-	return m
-}
-
-// add counts a job, unless failure is empty.
-func (m *Mix) add(failure, job string) {
-	if failure == "" {
-		return
-	}
-	if m.shares == nil {
-		m.shares = map[string]Share{}
-	}
-
-	share, known := m.shares[failure]
-	if !known {
-		share = Share{Failure: failure, Example: strings.Clone(job)}
-	}
-	share.Holds++
-	m.shares[failure] = share
-}
-
-// IsMixed reports whether the holds have more than one failure.
-func (m Mix) IsMixed() bool { return len(m.shares) > 1 }
-
-// Shares returns the failures, the most frequent first.
-func (m Mix) Shares() []Share {
-	return slices.SortedFunc(maps.Values(m.shares), func(a, b Share) int {
-		return cmp.Or(cmp.Compare(b.Holds, a.Holds), cmp.Compare(a.Failure, b.Failure))
-	})
-}
-
-// String returns the counts as one line, such as "503 (26), disconnected (5)".
-func (m Mix) String() string {
-	var parts []string
-	for _, share := range m.Shares() {
-		parts = append(parts, share.Failure+" ("+Number(share.Holds)+")")
-	}
-	return strings.Join(parts, ", ")
 }

@@ -64,10 +64,10 @@ func TestFailure(t *testing.T) {
 					recovered(t, w)
 				}
 
-				row := explain.RowOf(read(t, w), false)
+				row := explain.ActionRow(read(t, w).Foremost()).Summary(false)
 				require.Equal(t, c.failure, row.Failure)
 				require.Equal(t, c.message, row.Message)
-				hidden := explain.RowOf(read(t, w), true)
+				hidden := explain.ActionRow(read(t, w).Foremost()).Summary(true)
 				require.Equal(t, c.failure, hidden.Failure)
 				require.Empty(t, hidden.Message)
 			})
@@ -85,7 +85,7 @@ func TestFailureOfSilentService(t *testing.T) {
 
 	w := open(t, memstore.New(nil), intentlog.Target{Base: silent.URL, Timeout: time.Second})
 	hold(t, w, "pay", 1799)
-	require.Equal(t, "timeout", read(t, w).Failure())
+	require.Equal(t, "timeout", read(t, w).Foremost().Failure())
 }
 
 func TestFailureAfterCrash(t *testing.T) {
@@ -94,7 +94,7 @@ func TestFailureAfterCrash(t *testing.T) {
 		_, err := recovery.Record(t.Context(), w.Log(), intent.POST("bank", "/", 1799).WithAction("j", "pay"), intentlog.Target{}, nil)
 		require.NoError(t, err)
 		time.Sleep(time.Hour)
-		require.Equal(t, "unrecorded", recovered(t, w).Failure())
+		require.Equal(t, "unrecorded", recovered(t, w).Foremost().Failure())
 	})
 }
 
@@ -102,13 +102,13 @@ func TestFailureAfterRestore(t *testing.T) {
 	w := open(t, memstore.New(nil), intentlog.Target{Send: lose})
 	require.NoError(t, w.Enqueue(t.Context(), "j", "pay", intent.POST("bank", "/", nil)))
 	require.NoError(t, engine.New(w.Log(), engine.Options{}).HoldRestored(t.Context(), "j"))
-	require.Equal(t, "unrecorded", read(t, w).Failure())
+	require.Equal(t, "unrecorded", read(t, w).Foremost().Failure())
 }
 
 func TestFailureOfContradiction(t *testing.T) {
 	w := open(t, memstore.New(nil), intentlog.Target{Send: lose})
 	require.NoError(t, holds.Contradicted(t.Context(), w.Log(), "j"))
-	require.Equal(t, "none", read(t, w).Failure())
+	require.Equal(t, "none", read(t, w).Foremost().Failure())
 }
 
 // A request that may have been delivered must not be selected because its retry got a 503.
@@ -122,10 +122,10 @@ func TestSelectByFailure(t *testing.T) {
 	hold(t, w, "pay", nil)
 
 	for failure, want := range map[string]int{"502": 0, "503": 0, "disconnected": 0, "503+disconnected": 1, "disconnected+503": 1} {
-		q := explain.Query{Failure: failure}
-		_, err := q.Clean()
+		b := explain.Batch{Failure: failure}
+		_, err := b.Clean()
 		require.NoError(t, err)
-		s, err := q.Select(t.Context(), w.Log(), explain.Ruling{Verdict: "retry"}, 0)
+		s, err := b.Select(t.Context(), w.Log(), explain.Ruling{Verdict: "retry"}, 0)
 		require.NoError(t, err)
 		require.Equal(t, want, s.Ready(), failure)
 	}

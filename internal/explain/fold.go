@@ -155,3 +155,6 @@ func appendUnescaped(plain []byte, text string) (_ []byte, rest string) {
 	}
 	return append(plain, text[0]), text[1:]
 }
+
+// foldText returns only the letters and digits of a text, without their case and accents.
+func foldText(text string) string { return string(fold(text).chars) }

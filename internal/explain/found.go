@@ -15,11 +15,11 @@ import (
 
 // Found is the result of a search.
 type Found struct {
-	Rows     []*Timeline // holds first, then the best matches, then the latest; see [Found.trim]
-	Near     []*Timeline // the best near misses, which aren't among the Matches
-	Bulk     []*Bulk     // bulk decisions, of which Rows lists only a few requests each
-	Matches  int         // including those beyond the limit
-	Searched int         // number of jobs
+	Rows     []Row   // holds first, then the best matches, then the latest; see [Found.trim]
+	Near     []Row   // the best near misses, which aren't among the Matches
+	Bulk     []*Bulk // bulk decisions, of which Rows lists only a few requests each
+	Matches  int     // including those beyond the limit
+	Searched int     // number of jobs
 	Complete bool
 
 	search Search
@@ -28,8 +28,11 @@ type Found struct {
 	near   nearMisses
 	words  int            // how many of the matches have only scattered words
 	counts map[string]int // by state or, for decisions, by what they did
-	bulk   map[Ruling]*Bulk
+	bulk   map[bulkKey]*Bulk
 }
+
+// bulkKey is what the decisions of a [Bulk] have in common.
+type bulkKey struct{ verdict, by, why string }
 
 // maxSearchTime limits [Search.Run], because a log can contain millions of jobs.
 const maxSearchTime = time.Minute
@@ -37,12 +40,12 @@ const maxSearchTime = time.Minute
 // Run returns up to limit results. While it runs, it calls progress with the number of jobs
 // searched so far, and with any of the first few results that it hasn't reported yet. If it fails,
 // it returns what it has found along with the error.
-func (s Search) Run(ctx context.Context, log store.WorkerStore, limit int, progress func(searched int, first []*Timeline)) (*Found, error) {
+func (s Search) Run(ctx context.Context, log store.WorkerStore, limit int, progress func(searched int, first []Row)) (*Found, error) {
 	const maxEarly = 20
-	f := &Found{search: s, limit: limit, counts: map[string]int{}, bulk: map[Ruling]*Bulk{}}
+	f := &Found{search: s, limit: limit, counts: map[string]int{}, bulk: map[bulkKey]*Bulk{}}
 	begun := time.Now()
 
-	var early []*Timeline
+	var early []Row
 	next := func() error {
 		f.Searched++
 		if f.Searched%progressEvery == 0 {
@@ -90,7 +93,7 @@ func (f *Found) add(h hit, d *Decision) {
 		f.words++
 	}
 	if d != nil {
-		f.counts[verbs[d.Verdict]]++
+		f.counts[Verb(d.Verdict)]++
 	} else {
 		f.counts[string(h.state)]++
 	}
@@ -111,7 +114,7 @@ func (f *Found) fold(d *Decision) bool {
 		return false
 	}
 
-	key := Ruling{Verdict: d.Verdict, By: d.By, Why: d.Why}
+	key := bulkKey{d.Verdict, d.By, d.Why}
 	b := f.bulk[key]
 	if b == nil {
 		b = &Bulk{Decision: d}
@@ -148,19 +151,19 @@ func (f *Found) trim() {
 // finish reads the jobs of the hits that remain.
 func (f *Found) finish(ctx context.Context, log store.WorkerStore) {
 	f.trim()
-	jobs := map[string]*Timeline{}
+	byID := map[string]*Timeline{}
 	for _, h := range slices.Concat(f.hits, f.near.hits) {
-		jobs[h.job] = nil
+		byID[h.job] = nil
 	}
-	for _, t := range ReadAll(ctx, log, slices.Collect(maps.Keys(jobs))...) {
-		jobs[t.ID] = t
+	for _, t := range ReadAll(ctx, log, slices.Collect(maps.Keys(byID))...) {
+		byID[t.ID] = t
 	}
 
 	for _, h := range f.hits {
-		f.Rows = append(f.Rows, h.row(jobs[h.job]))
+		f.Rows = append(f.Rows, h.row(byID[h.job]))
 	}
 	for _, h := range f.near.hits {
-		f.Near = append(f.Near, h.row(jobs[h.job]))
+		f.Near = append(f.Near, h.row(byID[h.job]))
 	}
 	slices.SortFunc(f.Bulk, func(a, b *Bulk) int { return b.At.Compare(a.At) })
 }
@@ -214,7 +217,7 @@ func (f *Found) Summary() string {
 func (s Search) describePeriod() string {
 	text := "Since " + Clock(s.Decided, time.Now())
 	if !s.Until.IsZero() {
-		text += ", and before " + Clock(s.Until, time.Now())
+		text += ", and before " + Clock(s.Until.Add(time.Nanosecond), time.Now())
 	}
 	return text
 }

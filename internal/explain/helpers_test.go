@@ -68,7 +68,7 @@ func recovered(t *testing.T, w *worker.Worker) *explain.Timeline {
 
 func story(timeline *explain.Timeline) string {
 	var lines []string
-	for _, step := range explain.StepsOf(timeline) {
+	for _, step := range explain.StepsOf(timeline, false) {
 		lines = append(lines, step.Text)
 	}
 	return strings.Join(lines, "\n")
@@ -79,4 +79,16 @@ func offered(c *explain.Case) (decisions []string) {
 		decisions = append(decisions, choice.Value)
 	}
 	return decisions
+}
+
+// caseOf describes the foremost hold of a job.
+func caseOf(timeline *explain.Timeline) *explain.Case {
+	return explain.CaseOf(timeline.Foremost(), false)
+}
+
+func scheduleOf(t *testing.T, w *worker.Worker, timeline *explain.Timeline) string {
+	t.Helper()
+	next, err := explain.ReadNextCheck(t.Context(), w.Log(), timeline)
+	require.NoError(t, err)
+	return explain.JoinFields(explain.Schedule(timeline.Foremost(), next))
 }

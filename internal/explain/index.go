@@ -46,17 +46,17 @@ func (q Query) mayHide(e store.Entry) bool {
 // mayHaveRows reports whether a job is worth reading. A request is never recorded later than the
 // time in its entry.
 func (q Query) mayHaveRows(e store.Entry) bool {
-	if !jobPattern(q.Job).matches(e.Job) {
+	if !q.HasJob(e.Job) {
 		return false
 	}
 	return (q.matchesEntry(e) && !e.Since.Before(q.Since)) || q.mayHide(e)
 }
 
-// filter returns the part of the query that a store can evaluate. Stores can't match a prefix of a
-// target's name or a job's ID, or tell whether a job's function is running, so the results must also
+// indexFilter returns the part of the query that a store can evaluate. Stores can't match a prefix of
+// a target's name or a job's ID, or tell whether a job's function is running, so the results must also
 // pass mayHaveRows.
-func (q Query) filter() store.Filter {
-	f := store.Filter{Contains: jobPattern(q.Job).text(), Until: q.Before, After: store.Entry{Job: q.After.job}}
+func (q Query) indexFilter() store.Filter {
+	f := store.Filter{Contains: q.JobText(), Until: q.Until, After: store.Entry{Job: q.After.job}}
 	f.After.Since = q.After.since
 	switch {
 	case q.Indexed():
@@ -81,7 +81,7 @@ func (q Query) filter() store.Filter {
 // eachBatch calls fn with batches of the entries of the jobs that may have rows for the query,
 // oldest request first. fn can return errEnough to stop early.
 func (q Query) eachBatch(ctx context.Context, log store.WorkerStore, fn func([]store.Entry) error) (err error) {
-	f := q.filter()
+	f := q.indexFilter()
 	var running map[string]bool
 	if slices.Contains(f.States, store.Waiting) {
 		running, err = runningJobs(ctx, log, f)
@@ -107,32 +107,6 @@ func (q Query) eachBatch(ctx context.Context, log store.WorkerStore, fn func([]s
 	})
 }
 
-// eachPage calls fn with the index entries that match f, a page at a time. fn can return errEnough
-// to stop early.
-func eachPage(ctx context.Context, log store.WorkerStore, f store.Filter, fn func([]store.Entry) error) error {
-	// Most callers want only the first few entries. But a store may sort its whole index for each
-	// page, so the pages grow.
-	const maxPage = 32_000
-	f.Limit = batchSize
-	for {
-		page, err := log.List(ctx, f)
-		if err != nil || len(page) == 0 {
-			return err
-		}
-
-		f.After = page[len(page)-1]
-		isLast := len(page) < f.Limit
-		err = fn(slices.DeleteFunc(page, func(e store.Entry) bool { return history.IsPauseEntry(e.State, e.Reason) }))
-		if errors.Is(err, errEnough) {
-			return nil
-		}
-		if err != nil || isLast {
-			return err
-		}
-		f.Limit = min(4*f.Limit, maxPage)
-	}
-}
-
 // Entries returns at most limit entries that match the query, the oldest request first.
 func (q Query) Entries(ctx context.Context, log store.WorkerStore, limit int) (entries []store.Entry, err error) {
 	err = q.eachBatch(ctx, log, func(batch []store.Entry) error {
@@ -145,45 +119,25 @@ func (q Query) Entries(ctx context.Context, log store.WorkerStore, limit int) (e
 	return entries[:min(limit, len(entries))], err
 }
 
-// ReadEntries is like [ReadAll], but takes index entries.
-func ReadEntries(ctx context.Context, log store.WorkerStore, entries []store.Entry) []*Timeline {
-	return Query{}.readEntries(ctx, log, entries)
-}
-
-// readEntries is like [ReadEntries], but may treat a job as missing if it has no row for the query.
-func (q Query) readEntries(ctx context.Context, log store.WorkerStore, entries []store.Entry) []*Timeline {
-	jobs := make([]string, len(entries))
-	for i, e := range entries {
-		jobs[i] = e.Job
-	}
-	timelines := readAll(ctx, log, actionFilter{q.Action, q.Since}, jobs)
-	noSchedule := !HasSchedule(log)
-	for i, t := range timelines {
-		t.entry = entries[i]
-		t.noSchedule = noSchedule
-	}
-	return timelines
-}
-
 // Rows returns the rows that the query selects in some jobs. A job that couldn't be read gets a row
 // that says so.
-func (q Query) Rows(jobs []*Timeline) (rows []*Timeline) {
-	for _, t := range jobs {
+func (q Query) Rows(listed []Listed) (rows []Row) {
+	for _, l := range listed {
 		switch {
-		case errors.Is(t.Err, ErrNoJob):
-		case t.unread:
-			rows = append(rows, t)
+		case errors.Is(l.Err, ErrNoJob):
+		case l.State() == Unread:
+			rows = append(rows, JobRow(l.Timeline))
 		default:
-			rows = append(rows, q.rowsOf(t)...)
+			rows = append(rows, q.RowsOf(l)...)
 		}
 	}
 	return rows
 }
 
 // Each calls fn for every row of the query, oldest request first. It ignores q.After.
-func (q Query) Each(ctx context.Context, log store.WorkerStore, fn func(*Timeline) error) error {
-	return q.eachJob(ctx, log, func(t *Timeline) error {
-		for _, row := range q.rowsOf(t) {
+func (q Query) Each(ctx context.Context, log store.WorkerStore, fn func(Row) error) error {
+	return q.eachJob(ctx, log, func(l Listed) error {
+		for _, row := range q.RowsOf(l) {
 			if err := fn(row); err != nil {
 				return err
 			}
@@ -193,7 +147,40 @@ func (q Query) Each(ctx context.Context, log store.WorkerStore, fn func(*Timelin
 }
 
 // eachJob calls fn for every job that may have rows for the query. It ignores q.After.
-func (q Query) eachJob(ctx context.Context, log store.WorkerStore, fn func(*Timeline) error) error {
+func (q Query) eachJob(ctx context.Context, log store.WorkerStore, fn func(Listed) error) error {
 	q.After = Cursor{}
-	return q.eachBatch(ctx, log, func(entries []store.Entry) error { return eachRead(q.readEntries(ctx, log, entries), fn) })
+	return q.eachBatch(ctx, log, func(entries []store.Entry) error { return q.eachRead(ctx, log, entries, fn) })
+}
+
+// EachOther is like [Query.eachJob] for the open jobs that may have had rows earlier, whatever their
+// state and their hold are now. It reads only those that are worth it.
+func (q Query) EachOther(ctx context.Context, log store.WorkerStore, isWorthReading func(store.Entry) bool, fn func(Listed) error) error {
+	q.State = AnyState
+	q.Reason = ""
+	q.Failure = ""
+	q.Auto = nil
+	q.After = Cursor{}
+
+	return q.eachBatch(ctx, log, func(entries []store.Entry) error {
+		entries = slices.DeleteFunc(entries, func(e store.Entry) bool { return e.Events <= eventsOfRequest || !isWorthReading(e) })
+		return q.eachRead(ctx, log, entries, fn)
+	})
+}
+
+// eachRead reads the jobs of some entries, and calls fn for each that still exists and may have a
+// row. It fails if one can't be read.
+func (q Query) eachRead(ctx context.Context, log store.WorkerStore, entries []store.Entry, fn func(Listed) error) error {
+	listed := ReadEntries(ctx, log, entries, q.MayMatch)
+	if err := ReadError(listed); err != nil {
+		return err
+	}
+	for _, l := range listed {
+		if errors.Is(l.Err, ErrNoJob) {
+			continue
+		}
+		if err := fn(l); err != nil {
+			return err
+		}
+	}
+	return nil
 }

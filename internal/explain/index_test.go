@@ -13,7 +13,7 @@ import (
 // SQLite sorts all active jobs for each page.
 func TestSelectTakesFewPages(t *testing.T) {
 	log := &otherBacklog{jobs: 200_000}
-	_, err := explain.Query{State: explain.AnyState, Target: "mail"}.Select(t.Context(), log, explain.Ruling{Verdict: explain.Cancel}, 0)
+	_, err := explain.Batch{State: explain.AnyState, Target: "mail"}.Select(t.Context(), log, explain.Ruling{Verdict: explain.Cancel}, 0)
 	require.NoError(t, err)
 	require.Zero(t, log.jobs)
 	require.Less(t, len(log.pages), 15)

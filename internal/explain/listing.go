@@ -13,9 +13,6 @@ import (
 	"github.com/intentlog/intentlog/store"
 )
 
-// progressEvery is the number of jobs to read between progress reports.
-const progressEvery = 2000
-
 // Cursor is the position of a row in a list. The zero Cursor comes before all rows.
 type Cursor struct {
 	amount float64 // zero unless the list is sorted by it
@@ -54,7 +51,7 @@ func ParseCursor(text string) (c Cursor, err error) {
 
 // Listing is one page of a list.
 type Listing struct {
-	Rows    []*Timeline
+	Rows    []Row
 	Matches int    // the rows of all pages
 	Next    Cursor // the After of the next page; zero if there is none
 
@@ -72,7 +69,7 @@ func (q Query) ReadsAll(largest bool) bool { return largest || q.Failure != "" |
 // number of jobs that it has passed.
 func (q Query) List(ctx context.Context, log store.WorkerStore, o *Overview, n int, largest bool, progress func(int)) (l *Listing, err error) {
 	var places []place
-	if q.Indexed() && !q.ReadsAll(largest) && !jobPattern(q.Job).isPrefix() { // A store can't count a prefix.
+	if q.Indexed() && !q.ReadsAll(largest) && !q.IsJobPrefix() { // A store can't count a prefix.
 		l, places, err = q.placeByIndex(ctx, log, o, n+1)
 	} else {
 		l, places, err = q.placeByScan(ctx, log, n+1, largest, progress)
@@ -96,16 +93,16 @@ func (q Query) List(ctx context.Context, log store.WorkerStore, o *Overview, n i
 type place struct {
 	Cursor
 	entry store.Entry
-	row   *Timeline
+	row   *Row
 }
 
 func placeOf(e store.Entry) place { return place{Cursor: Cursor{since: e.Since, job: e.Job}, entry: e} }
 
 func (q Query) placeByIndex(ctx context.Context, log store.WorkerStore, o *Overview, n int) (_ *Listing, places []place, err error) {
-	if q.Job != "" || !q.Before.IsZero() { // An overview knows nothing about individual jobs.
+	if q.Job != "" || !q.Until.IsZero() { // An overview knows nothing about individual jobs.
 		all := q
 		all.After = Cursor{}
-		o, err = countJobs(ctx, log, all.filter())
+		o, err = countJobs(ctx, log, all.indexFilter())
 		if err != nil {
 			return nil, nil, err
 		}
@@ -154,14 +151,14 @@ func (q Query) placeByScan(ctx context.Context, log store.WorkerStore, n int, la
 		}
 		passed += len(entries)
 
-		return eachRead(q.readEntries(ctx, log, toRead), func(t *Timeline) error {
-			for i, row := range all.rowsOf(t) {
+		return q.eachRead(ctx, log, toRead, func(job Listed) error {
+			for i, row := range all.RowsOf(job) {
 				failure := row.Failure()
-				l.Mix.add(failure, t.ID)
+				l.Mix.add(failure, job.ID)
 
-				p := place{Cursor{since: t.entry.Since, job: t.entry.Job, row: i}, t.entry, row}
+				p := place{Cursor{since: job.Entry.Since, job: job.Entry.Job, row: i}, job.Entry, &row}
 				if largest {
-					p.amount = row.absoluteAmount()
+					p.amount = absoluteAmount(row)
 				}
 				if q.matchesFailure(failure) {
 					add(p)
@@ -174,7 +171,7 @@ func (q Query) placeByScan(ctx context.Context, log store.WorkerStore, n int, la
 }
 
 // readPlaces returns the rows, after reading those that are only known by their entries.
-func (q Query) readPlaces(ctx context.Context, log store.WorkerStore, places []place) (rows []*Timeline) {
+func (q Query) readPlaces(ctx context.Context, log store.WorkerStore, places []place) (rows []Row) {
 	var entries []store.Entry
 	for _, p := range places {
 		if p.row == nil {
@@ -182,10 +179,10 @@ func (q Query) readPlaces(ctx context.Context, log store.WorkerStore, places []p
 		}
 	}
 
-	read := ReadEntries(ctx, log, entries)
+	read := ReadEntries(ctx, log, entries, nil)
 	for _, p := range places {
 		if p.row != nil {
-			rows = append(rows, p.row)
+			rows = append(rows, *p.row)
 			continue
 		}
 		rows = append(rows, q.Rows(read[:1])...)
@@ -194,11 +191,11 @@ func (q Query) readPlaces(ctx context.Context, log store.WorkerStore, places []p
 	return rows
 }
 
-// absoluteAmount returns the size of the amount in the subject's request, or zero if there is none.
-func (t *Timeline) absoluteAmount() float64 {
-	a := t.Subject()
+// absoluteAmount returns the size of the amount that a row or its title shows, or zero.
+func absoluteAmount(row Row) float64 {
+	a := cmp.Or(row.Action, row.Timeline.Foremost())
 	if a == nil {
 		return 0
 	}
-	return largestAmount(rawFields(RequestOf(a).Intent))
+	return largestAmount(rawFields(RequestOf(a.Action).Intent))
 }

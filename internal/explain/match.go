@@ -29,9 +29,11 @@ const (
 // isFound reports whether a request with this match is counted and exported.
 func (m match) isFound() bool { return m >= digitsMatch }
 
-// matchNames has the values of an export's column match.
-var matchNames = [...]string{
-	digitsMatch: "digits", wordsMatch: "words", partMatch: "part", wholeMatch: "similar", amountMatch: "similar", exactMatch: "exact",
+// name returns the value of an export's column match.
+func (m match) name() string {
+	return [...]string{
+		digitsMatch: "digits", wordsMatch: "words", partMatch: "part", wholeMatch: "similar", amountMatch: "similar", exactMatch: "exact",
+	}[m]
 }
 
 // A finding says how well a request matches, and in which of its values.
@@ -51,9 +53,11 @@ func (f finding) compare(other finding) int {
 
 // matcher looks for one text in many requests. It is not safe for concurrent use.
 type matcher struct {
+	// reach is the distance that a near miss must be below. Zero wants none.
+	reach int
+
 	phrase *term
-	words  []*term     // empty unless there are several
-	near   *nearMisses // those so far, which a further one must beat
+	words  []*term // empty unless there are several
 
 	buffer folded
 	// The best matches in the raw events of a job so far. Those of words begin as labeled, because
@@ -62,14 +66,15 @@ type matcher struct {
 	seen, labeled []match
 }
 
-// newMatcher returns nil for an empty text, which matches everything.
-func newMatcher(text string, near *nearMisses) *matcher {
+// newMatcher returns nil for an empty text, which matches everything. labels has the names, joined by
+// dots, that values can have although their events don't contain them.
+func newMatcher(text, labels string) *matcher {
 	text = Trim(text)
 	if text == "" {
 		return nil
 	}
 
-	m := &matcher{phrase: newTerm(text), near: near}
+	m := &matcher{phrase: newTerm(text)}
 	if words := strings.Fields(text); len(words) > 1 {
 		for _, word := range words {
 			if t := newTerm(word); len(t.variants) > 0 { // "Okafor & Sons" needs no &.
@@ -115,7 +120,7 @@ func (m *matcher) mayMatch(h *store.History) bool {
 			return true
 		}
 	}
-	return m.distance(m.seenPhrase, m.seen) < m.near.reach()
+	return m.distance(m.seenPhrase, m.seen) < m.reach
 }
 
 // isEncoded reports whether an event may have a value that no search of its text would find.

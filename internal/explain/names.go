@@ -38,7 +38,7 @@ func ReadNames(ctx context.Context, log store.WorkerStore, names ...string) ([]N
 
 		all[i].Job = t
 		if all[i].hold != "" {
-			all[i].Action = t.PointAt(names[i]).Action
+			all[i].Action = PointAt(t, names[i]).Action
 		} else if t.ID != names[i] && t.Job.Action(names[i]) != nil {
 			all[i].Action = names[i]
 		}
@@ -55,21 +55,21 @@ func (n Name) Points(verdict string) ([]Point, *Decision) {
 	t := n.Job
 	switch {
 	case verdict == GiveUp:
-		return []Point{t.Current("")}, nil
+		return []Point{Current(t, "")}, nil
 	case n.hold != "":
-		return []Point{t.PointAt(n.hold)}, nil
+		return []Point{PointAt(t, n.hold)}, nil
 	case n.Action != "" && (verdict == Cancel || verdict == CheckNow):
-		return []Point{t.Current(n.Action)}, nil
+		return []Point{Current(t, n.Action)}, nil
 	}
 
 	var points []Point
-	for i := range t.Job.Actions {
-		if a := &t.Job.Actions[i]; n.means(a, verdict) {
-			points = append(points, t.Current(a.ID))
+	for _, a := range t.Actions() {
+		if n.means(a, verdict) {
+			points = append(points, Current(t, a.ID))
 		}
 	}
-	if verdict == Cancel && len(points) == 0 && t.Subject() != nil { // The answer then says how the job has ended.
-		return []Point{t.Current(t.Subject().ID)}, nil
+	if verdict == Cancel && len(points) == 0 && t.Foremost() != nil { // The answer then says how the job has ended.
+		return []Point{Current(t, t.Foremost().ID)}, nil
 	}
 
 	if earlier := t.lastDecision(func(d *Decision) bool { return n.isUsedBy(d, verdict) }); earlier != nil {
@@ -81,15 +81,14 @@ func (n Name) Points(verdict string) ([]Point, *Decision) {
 // Retried returns the action that the name stands for, if workers keep sending it although it is on
 // hold. Otherwise it returns nil, as it does for a hold ID. Only that ID says which of the requests an
 // operator knew about when they looked at the service, and a later one may have taken effect.
-func (n Name) Retried() *history.Action {
+func (n Name) Retried() *Action {
 	t := n.Job
-	a := cmp.Or(t.Job.Action(n.Action), t.Subject())
-	if n.hold != "" || a == nil || a.Status != history.Held || t.CancelVerdict(a) != history.Stop || !decide.AutoResolves(a.Hold.Reason, a.Hold.Manual) {
+	a := cmp.Or(t.Action(n.Action), t.Foremost())
+	if n.hold != "" || a == nil || a.Status != history.Held || a.CancelVerdict() != history.Stop || !decide.AutoResolves(a.Hold.Reason, a.Hold.Manual) {
 		return nil
 	}
 
-	firstHold := slices.IndexFunc(t.Records, func(r store.Record) bool { return r.ActionID == a.ID && r.Type == store.HoldUnknown })
-	if slices.ContainsFunc(t.sent, func(r sentRequest) bool { return r.action == a.ID && r.end.Step > t.Records[firstHold].Step }) {
+	if a.WasResent() {
 		return a
 	}
 	return nil
@@ -104,9 +103,9 @@ func (n Name) isUsedBy(d *Decision, verdict string) bool {
 	case verdict == Cancel:
 		// The job may have recorded a refund since, or a retry may have undone the stop. A command
 		// that was only interrupted can be repeated.
-		return (d.endsHold || d.Is(Cancel)) && slices.ContainsFunc(t.Records[t.PointAt(d.ID).Events-1:], func(r store.Record) bool {
+		return (d.endsHold || d.Is(Cancel)) && slices.ContainsFunc(t.Records[PointAt(t, d.ID).Events-1:], func(r store.Record) bool {
 			isNews := r.Type == store.ActionRequested || (r.EventID == d.ID && d.Verdict == history.Retry)
-			return isNews && t.CancelVerdict(t.Job.Action(r.ActionID)) != ""
+			return isNews && t.Action(r.ActionID).CanCancel()
 		})
 	case verdict != history.Retry && IsStopped(t.Job.Action(d.Action)):
 		return false // A stop leaves the outcome to be decided. Only undoing it takes the hold's ID.
@@ -115,12 +114,12 @@ func (n Name) isUsedBy(d *Decision, verdict string) bool {
 }
 
 // means reports whether a name other than a hold ID stands for an action.
-func (n Name) means(a *history.Action, verdict string) bool {
+func (n Name) means(a *Action, verdict string) bool {
 	switch {
 	case n.Action != "":
 		return a.ID == n.Action
 	case verdict == Cancel:
 		return a.Status.Open()
 	}
-	return a == n.Job.Subject()
+	return a.IsForemost()
 }

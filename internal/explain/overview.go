@@ -2,19 +2,16 @@ package explain
 
 import (
 	"context"
-	"maps"
 	"slices"
 	"time"
 
-	"github.com/intentlog/intentlog/internal/decide"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/ids"
-	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
 )
 
 // Overview holds the counts of a log's open jobs, by state, target and reason. It knows nothing
-// about individual jobs, so its methods ignore the Job, Action, Since, Before and Failure fields
+// about individual jobs, so its methods ignore the Job, Action, Since, Until and Failure fields
 // of a [Query].
 type Overview struct {
 	counts  []store.Group
@@ -42,12 +39,11 @@ func ReadOverview(ctx context.Context, log store.WorkerStore) (*Overview, error)
 
 // countJobs returns an overview of the jobs that match f.
 func countJobs(ctx context.Context, log store.WorkerStore, f store.Filter) (*Overview, error) {
-	counts, err := log.Count(ctx, f)
-	counts = slices.DeleteFunc(counts, func(g store.Group) bool { return history.IsPauseEntry(g.State, g.Reason) })
+	counts, err := ReadCounts(ctx, log, f)
 	slices.SortFunc(counts, func(a, b store.Group) int { return a.Oldest.Compare(b.Oldest) })
 	o := &Overview{counts: counts}
 
-	waiting := o.Jobs(Query{State: store.Waiting.String()})
+	waiting := o.Jobs(Query{State: Waiting})
 	if err != nil || waiting == 0 {
 		return o, err
 	}
@@ -108,116 +104,29 @@ func (o *Overview) Services() (services []string) {
 // Unheld returns a sentence that counts the open jobs that aren't on hold. target filters them as
 // in a [Query].
 func (o *Overview) Unheld(target string) string {
-	jobs := func(state store.State) int { return o.Jobs(Query{State: state.String(), Target: target}) }
-	text := Count(jobs(store.Active), "job is", "jobs are") + " in progress"
-	if n := jobs(store.Pending); n > 0 {
+	count := func(state State) int { return o.Jobs(Query{State: state, Target: target}) }
+	text := Count(count(InProgress), "job is", "jobs are") + " in progress"
+	if n := count(Pending); n > 0 {
 		text += ", " + Count(n, "is", "are") + " pending"
 	}
-	if n := jobs(store.Waiting); n > 0 {
+	if n := count(Waiting); n > 0 {
 		text += ", " + Count(n, "is", "are") + " waiting to be run again"
 	}
 	return text + "."
 }
 
-// groupKey is what the jobs of a [Group] have in common.
-type groupKey struct {
-	state   store.State
-	service string
-	Reason  receipt.Reason
-	Auto    bool // whether the holds may resolve automatically
-}
-
-func keyOf(g store.Group) groupKey {
-	var reason receipt.Reason
-	if g.State == store.Held { // A job that waits for a retry still has the reason of its last hold.
-		reason = receipt.Reason(g.Reason)
-	}
-	return groupKey{g.State, ids.Service(g.Target), reason, decide.AutoResolves(reason, g.Manual)}
-}
-
-// Group is a set of open jobs with the same state, service and reason.
-type Group struct {
-	groupKey
-	Jobs    int
-	Oldest  time.Time // when the oldest request was recorded
-	targets map[string]bool
-
-	sandboxes map[string]sandboxCount // of the overview
-}
-
-// Has reports whether an index entry belongs to the group.
-func (g *Group) Has(e store.Entry) bool {
-	return g.groupKey == keyOf(store.Group{State: e.State, Target: e.Target, Reason: e.Reason, Manual: e.Due.IsZero()})
-}
-
-// Name returns the display name of the service.
-func (g *Group) Name() string { return ServiceName(g.service) }
-
-// Targets returns the name of the group's target, or the number of targets if there are several. It
-// returns an empty string if that would only repeat the name of the service.
-func (g *Group) Targets() string {
-	for target := range g.targets {
-		if len(g.targets) > 1 {
-			return Number(len(g.targets)) + " targets"
-		}
-		if target != g.service {
-			return Plain(target)
-		}
-	}
-	return ""
-}
-
-// Title says why the group's jobs are held or pending. It is empty for other states.
-func (g *Group) Title() string {
-	title, _ := g.describe()
-	return title
-}
-
-// Next says what happens next, or what the operator should do.
-func (g *Group) Next() string {
-	_, next := g.describe()
-	return next
-}
-
-func (g *Group) describe() (title, next string) {
-	switch {
-	case g.Reason == receipt.ReasonUnknownTarget:
-		return g.describeUnknownTarget()
-	case g.state == store.Held:
-		return describeHold(g.Reason, g.service, g.Auto)
-	case g.state == store.Pending:
-		return g.Name() + " has accepted these requests and will report the results later.", "They are only put on hold if a result is overdue."
-	}
-	return "", ""
-}
-
-// Query returns a query that selects the group's jobs. Pass the target of the query that produced
-// the group, because that query may have selected only some of the service's targets.
-func (g *Group) Query(target string) Query {
-	q := Query{State: g.state.String(), Target: g.service, Reason: string(g.Reason)}
-	if len(target) > len(g.service) && ids.Service(target) == g.service {
-		q.Target = target
-	}
-	if g.state == store.Held {
-		q.State = "" // the default
-		q.Auto = &g.Auto
-	}
+// Prepare returns a query with what it needs to know about the log.
+func (o *Overview) Prepare(q Query) Query {
+	q.mixed = slices.ContainsFunc(o.counts, func(g store.Group) bool { return g.State == store.Held && hasSeveralHolds(g.Reason) })
 	return q
 }
 
-// First reads the group's n oldest jobs. target is as for [Group.Query].
-func (g *Group) First(ctx context.Context, log store.WorkerStore, target string, n int) ([]*Timeline, error) {
-	entries, err := g.entries(ctx, log, target, n)
-	return ReadEntries(ctx, log, entries), err
-}
-
-// entries returns the index entries of the group's n oldest jobs. It narrows the search as far as
-// it can, so that a small group doesn't cost a pass over the whole index.
-func (g *Group) entries(ctx context.Context, log store.WorkerStore, target string, n int) ([]store.Entry, error) {
-	q := g.Query(target)
-	q.After.since = g.Oldest.Add(-time.Millisecond)
-	if len(g.targets) == 1 {
-		q.onlyTarget = slices.Collect(maps.Keys(g.targets))[0]
+// Complete is like [Overview.Prepare] for a query that an operator has typed. It fails if the log
+// doesn't know its target or its action; see [IsMisspelled].
+func (o *Overview) Complete(ctx context.Context, log store.WorkerStore, q Query) (_ Query, err error) {
+	q.Target, err = FindTarget(ctx, log, o.counts, q.Target)
+	if err == nil {
+		err = q.CheckAction(ctx, log)
 	}
-	return q.Entries(ctx, log, min(g.Jobs, n))
+	return o.Prepare(q), err
 }

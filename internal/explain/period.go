@@ -13,8 +13,8 @@ import (
 // is a date, a time or an age, and may be empty.
 type Period struct{ Since, Older string }
 
-// Within returns the query for the requests of a period. Its ages count from now.
-func (q Query) Within(p Period, now time.Time) (Query, error) {
+// Within returns the filter for the requests of a period. Its ages count from now.
+func (f Filter) Within(p Period, now time.Time) (Filter, error) {
 	since, sinceErr := parseSince(p.Since, now)
 	before, olderErr := parseMoment("older", p.Older, now, 0)
 	if _, isTime := parseTime(Trim(p.Older), 0); isTime {
@@ -23,26 +23,26 @@ func (q Query) Within(p Period, now time.Time) (Query, error) {
 		olderErr = errors.New("invalid older: the age must be more than zero")
 	}
 
-	q.Since = since
-	q.Before = before
+	f.Since = since
+	f.Until = before
 	if !before.IsZero() && since.After(before) {
-		return q, errors.New("since is later than older, so nothing would match: swap them")
+		return f, errors.New("since is later than older, so nothing would match: swap them")
 	}
-	return q, errors.Join(sinceErr, olderErr)
+	return f, errors.Join(sinceErr, olderErr)
 }
 
-// Period is the inverse of [Query.Within]. Both ends are times, so that a link or a form that has
+// Period is the inverse of [Filter.Within]. Both ends are times, so that a link or a form that has
 // them keeps selecting the same requests.
-func (q Query) Period() (p Period) {
+func (f Filter) Period() (p Period) {
 	format := func(at time.Time) string {
 		return strings.TrimSuffix(at.UTC().Format("2006-01-02 15:04:05.999999999"), ":00")
 	}
 
-	if !q.Since.IsZero() {
-		p.Since = format(q.Since)
+	if !f.Since.IsZero() {
+		p.Since = format(f.Since)
 	}
-	if !q.Before.IsZero() { // Before is included, Older isn't, and the log counts milliseconds.
-		p.Older = format(q.Before.Truncate(time.Millisecond).Add(time.Millisecond))
+	if !f.Until.IsZero() { // Until is included, Older isn't, and the log counts milliseconds.
+		p.Older = format(f.Until.Truncate(time.Millisecond).Add(time.Millisecond))
 	}
 	return p
 }
@@ -51,6 +51,16 @@ func (q Query) Period() (p Period) {
 func IsMoment(text string) bool {
 	at, _ := parseMoment("", text, time.Now(), 0) // It is zero after an error.
 	return !at.IsZero()
+}
+
+// ParseUntil parses the end of a search's period, and returns the last instant in it. A date includes
+// that day. An empty text gives the zero time.
+func ParseUntil(text string, now time.Time) (time.Time, error) {
+	until, err := parseMoment("until", text, now, 24*time.Hour)
+	if until.IsZero() {
+		return until, err
+	}
+	return until.Add(-time.Nanosecond), nil
 }
 
 // parseSince parses the start of a period. One in the future is usually a local time, and would
@@ -98,4 +108,25 @@ func parseTime(text string, intoDay time.Duration) (_ time.Time, isTime bool) {
 		return day.Add(intoDay), true
 	}
 	return ParseInstant(text)
+}
+
+// ParseEnd parses the end of a pause, which is a duration from now or a time. A date includes that
+// day. An empty text gives the zero time.
+func ParseEnd(text string, now time.Time) (time.Time, error) {
+	text = Trim(text)
+	end, isTime := parseTime(text, 24*time.Hour)
+	d, err := duration.Parse(text)
+	switch {
+	case text == "":
+		return time.Time{}, nil
+	case !isTime && err != nil:
+		return time.Time{}, fmt.Errorf("invalid end %.40q: use a duration, such as 30m or 4h, or a time in UTC, such as 2026-12-28 14:05", text)
+	case !isTime:
+		end = now.Add(d)
+	}
+
+	if !end.After(now) {
+		return time.Time{}, fmt.Errorf("the end %.40q has passed, because it is %s by the log's clock", text, Clock(now, now))
+	}
+	return end, nil
 }

@@ -38,20 +38,20 @@ func TestQuery(t *testing.T) {
 			{explain.Query{Auto: new(false)}, 1800},
 			{explain.Query{Reason: "transport"}, 1200},
 			{explain.Query{Reason: "transport", Auto: new(false)}, 600},
-			{explain.Query{Before: time.Now().Add(-36 * time.Hour)}, 1501},
+			{explain.Query{Until: time.Now().Add(-36 * time.Hour)}, 1501},
 			{explain.Query{Job: "invoice-1"}, 222},
-			{explain.Query{State: "waiting"}, 0},
-			{explain.Query{State: "pending", Target: "bank"}, 2000},
-			{explain.Query{State: "pending", Target: "bank/"}, 2000},
-			{explain.Query{State: "pending", Target: "bank/tenant-0017"}, 2},
-			{explain.Query{State: "pending", Target: "bank/tenant-001"}, 0},
-			{explain.Query{State: "pending", Target: "bank/tenant-001*"}, 20},
+			{explain.Query{State: explain.Waiting}, 0},
+			{explain.Query{State: explain.Pending, Target: "bank"}, 2000},
+			{explain.Query{State: explain.Pending, Target: "bank/"}, 2000},
+			{explain.Query{State: explain.Pending, Target: "bank/tenant-0017"}, 2},
+			{explain.Query{State: explain.Pending, Target: "bank/tenant-001"}, 0},
+			{explain.Query{State: explain.Pending, Target: "bank/tenant-001*"}, 20},
 		} {
 			entries, err := q.Entries(t.Context(), log, 1<<20)
 			require.NoError(t, err)
 			require.Equal(t, q.want, len(entries), "%+v", q.Query)
 			n := 0
-			require.NoError(t, q.Each(t.Context(), log, func(*explain.Timeline) error { n++; return nil }))
+			require.NoError(t, q.Each(t.Context(), log, func(explain.Row) error { n++; return nil }))
 			require.Equal(t, q.want, n)
 			page, err := q.List(t.Context(), log, o, 1, false, nil)
 			require.NoError(t, err)
@@ -60,8 +60,8 @@ func TestQuery(t *testing.T) {
 		top, err := explain.Query{Target: "bank"}.List(t.Context(), log, o, 3, true, func(int) {})
 		require.NoError(t, err)
 		var amounts []string
-		for _, timeline := range top.Rows {
-			amounts = append(amounts, explain.RowOf(timeline, false).Amount.Value)
+		for _, row := range top.Rows {
+			amounts = append(amounts, row.Summary(false).Amount.Value)
 		}
 		require.Equal(t, []string{"4030.10", "4025.65", "4020.20"}, amounts)
 	})
@@ -81,7 +81,7 @@ func TestGroupsByService(t *testing.T) {
 	got := map[string]string{}
 	for _, g := range o.Groups(explain.Query{}) {
 		got[g.Name()] = g.Targets()
-		require.Equal(t, g.Jobs, o.Jobs(g.Query("")))
+		require.Equal(t, g.Jobs, o.Jobs(g.Narrow(explain.Query{})))
 	}
 	require.Equal(t, map[string]string{"Bank": "3 targets", "Banking": "banking/c"}, got)
 }
@@ -96,7 +96,7 @@ func (unavailable) View(context.Context, string) (store.History, error) {
 func TestEachLogUnavailable(t *testing.T) {
 	log := memstore.New(nil)
 	require.NoError(t, holds.Fill(t.Context(), log, 1))
-	require.ErrorIs(t, explain.Query{}.Each(t.Context(), unavailable{log}, func(*explain.Timeline) error { return nil }), io.ErrClosedPipe)
+	require.ErrorIs(t, explain.Query{}.Each(t.Context(), unavailable{log}, func(explain.Row) error { return nil }), io.ErrClosedPipe)
 }
 
 // listing is a log that counts the index entries that are read from it.
@@ -124,7 +124,7 @@ func TestGroupFirst(t *testing.T) {
 
 	o, err := explain.ReadOverview(t.Context(), log)
 	require.NoError(t, err)
-	first, err := o.Groups(explain.Query{Target: "sms"})[0].First(t.Context(), log, "", 10)
+	first, err := o.Groups(explain.Query{Target: "sms"})[0].First(t.Context(), log, explain.Query{}, 10)
 	require.NoError(t, err)
 	require.Len(t, first, 2)
 	require.Equal(t, 2, log.entries)

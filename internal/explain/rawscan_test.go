@@ -100,15 +100,15 @@ func TestRawScanMissesNothing(t *testing.T) {
 		h := g.job(t)
 		for range 8 {
 			text := cmp.Or(g.pick("", g.value()+" "+g.value()), g.value())
-			near := &nearMisses{}
-			m := newMatcher(text, near)
+			m := newMatcher(text, labels)
+			m.reach = tooFar
 			best := bestOf(Search{}.findingsIn(m, h))
 			counts[best.match]++
 
 			// The list is full of near misses that this job only just beats.
-			near.hits = make([]hit, maxNearMisses)
+			m.reach = 0
 			if best.match == nearMatch {
-				near.hits[maxNearMisses-1].distance = best.distance + 1
+				m.reach = best.distance + 1
 			}
 			require.True(t, best.match == noMatch || m.mayMatch(h), "%q in %+v: %+v", text, h, best)
 		}

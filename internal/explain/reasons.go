@@ -58,15 +58,12 @@ var holdWording = map[receipt.Reason]wording{
 	receipt.ReasonCorruptHistory:  {"This job's history is damaged.", "Nothing more will be sent for it. A developer must investigate. Afterward, remove it with intentctl delete --damaged."},
 }
 
-// rejections maps the reason of a rejected action to its state and description. # is replaced by
-// the name of the service.
-var rejections = map[receipt.Reason]struct {
-	state State
-	text  string
-}{
-	receipt.ReasonRejected: {Refused, "# refused the request. It had no effect."},
-	receipt.ReasonCanceled: {Canceled, "The request was canceled before # processed it. It won't be sent."},
-	receipt.ReasonExpired:  {Expired, "The request expired without taking effect at #. It won't be sent."},
+// rejections maps the reason of a rejected action to its description. # is replaced by the name of
+// the service.
+var rejections = map[receipt.Reason]string{
+	receipt.ReasonRejected: "# refused the request. It had no effect.",
+	receipt.ReasonCanceled: "The request was canceled before # processed it. It won't be sent.",
+	receipt.ReasonExpired:  "The request expired without taking effect at #. It won't be sent.",
 }
 
 // HoldReasons returns the names of all hold reasons, sorted.

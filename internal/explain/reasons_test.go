@@ -22,7 +22,7 @@ func TestEveryReasonHasWords(t *testing.T) {
 	for _, m := range declared {
 		reason := receipt.Reason(m[1])
 		isRecorded := reason != receipt.ReasonPaused
-		require.Equal(t, isRecorded, holdWording[reason].title+rejections[reason].text != "", reason)
+		require.Equal(t, isRecorded, holdWording[reason].title+rejections[reason] != "", reason)
 	}
 	title, _ := describeHold("of_a_later\nversion", "bank", false)
 	require.Contains(t, title, `does not know: of_a_later\nversion`)

@@ -26,9 +26,9 @@ func (r Resolving) LeftBy(verdict string) int {
 }
 
 // resolving counts one action, if it may resolve automatically and the query doesn't ask for that.
-func (q Query) resolving(t *Timeline, a *history.Action) (r Resolving) {
+func (b Batch) resolving(l Listed, a *Action) (r Resolving) {
 	hold := a.CurrentHold()
-	if q.Auto != nil || hold == nil || !decide.AutoResolves(hold.Reason, t.isManual(a)) {
+	if b.Auto != nil || hold == nil || !decide.AutoResolves(hold.Reason, l.IsManual(a)) {
 		return r
 	}
 

@@ -34,8 +34,8 @@ func CountRelease(ctx context.Context, log store.WorkerStore, lasting history.Pa
 
 	ctx, cancel := context.WithTimeout(ctx, maxReleaseCount)
 	defer cancel()
-	err := Query{State: AnyState}.eachJob(ctx, log, func(t *Timeline) error {
-		r.add(t, ending, others)
+	err := Query{State: AnyState}.eachJob(ctx, log, func(l Listed) error {
+		r.add(l.Timeline, ending, others)
 		return nil
 	})
 	r.isPartial = err != nil
@@ -53,12 +53,11 @@ func (r *Release) add(t *Timeline, ending *history.Pause, others history.Pauses)
 	}
 
 	isBehindPause := false
-	for i := range t.Job.Actions {
-		a := &t.Job.Actions[i]
+	for _, a := range t.Actions() {
 		if !a.Status.Open() || a.Status == history.Pending {
 			continue
 		}
-		if !t.willBeSent(a) || others.Of(a.Target()) != nil {
+		if !a.WillBeSent() || others.Of(a.Target()) != nil {
 			return
 		}
 

@@ -31,43 +31,17 @@ type Point struct {
 func (p Point) id() string { return cmp.Or(p.Action, p.Job) }
 
 // Current returns the point for an action as the timeline shows it.
-func (t *Timeline) Current(action string) Point { return Point{t.ID, action, t.Job.Events} }
+func Current(t *Timeline, action string) Point { return Point{t.ID, action, t.Job.Events} }
 
 // PointAt returns the point just after an event, such as a hold, and for that event's action. If
 // the job has no such event, the point has no events.
-func (t *Timeline) PointAt(event string) Point {
+func PointAt(t *Timeline, event string) Point {
 	p := Point{Job: t.ID}
 	if i := slices.IndexFunc(t.Records, func(r store.Record) bool { return r.EventID == event }); i >= 0 {
 		p.Action = t.Records[i].ActionID
 		p.Events = t.Records[i].Step
 	}
 	return p
-}
-
-// Mark returns the ID of the subject's latest event, with which a form can name what it shows. For
-// a held action, that is the hold's ID.
-func (t *Timeline) Mark() string {
-	if t.Subject() == nil {
-		return ""
-	}
-	return lastEvent(t.Records, t.Subject().ID).EventID
-}
-
-// eventsAt returns how many of the job's events were committed by a time. The zero time means now.
-func (t *Timeline) eventsAt(seen time.Time) int32 {
-	newer := slices.IndexFunc(t.Records, func(r store.Record) bool { return r.CommitMS > seen.UnixMilli() })
-	if seen.IsZero() || newer < 0 {
-		return int32(len(t.Records))
-	}
-	return int32(newer)
-}
-
-// upTo returns the job as it was after its first events.
-func (t *Timeline) upTo(events int32) *Timeline {
-	if int(events) >= len(t.Records) {
-		return t
-	}
-	return NewTimeline(store.History{Job: t.ID, Records: t.Records[:events], Now: t.Now})
 }
 
 // Result is what becomes of a ruling.
@@ -83,7 +57,7 @@ const (
 	Busy                        // a worker is retrying the request, so the rule has to wait for the result
 	Impossible                  // the request doesn't allow the verdict
 	WasStopped                  // the request was stopped before the author looked, and stays so
-	Contradictory               // a decision for many leaves the hold; see [Query.Leaves]
+	Contradictory               // a decision for many leaves the hold; see [Batch.Leaves]
 	MayResolve                  // a decision by filter leaves the hold to the workers; see [Resolving]
 )
 
@@ -102,7 +76,7 @@ type Answer struct {
 }
 
 // Judge applies the rule.
-func (t *Timeline) Judge(p Point, r Ruling) Answer {
+func Judge(t *Timeline, p Point, r Ruling) Answer {
 	if t.Err != nil {
 		return Answer{Result: Impossible}
 	}
@@ -111,7 +85,7 @@ func (t *Timeline) Judge(p Point, r Ruling) Answer {
 	}
 
 	then := t.upTo(p.Events)
-	for _, d := range t.decided[len(then.decided):] {
+	for _, d := range t.Decisions[len(then.Decisions):] {
 		// Whoever repeats a cancellation must not be told that it is saved, if a retry has undone it.
 		isUndone := d.Verdict == history.Stop && t.Job.Action(d.Action).Stop == nil
 		if d.Action == p.Action && !isUndone {
@@ -119,12 +93,12 @@ func (t *Timeline) Judge(p Point, r Ruling) Answer {
 		}
 	}
 
-	if stop := then.StopOf(then.Job.Action(p.Action)); stop != nil && r.Verdict == Cancel {
+	if stop := then.Action(p.Action).StoppedBy(); stop != nil && r.Verdict == Cancel {
 		return Answer{Result: WasStopped, Decision: stop}
 	}
-	if !then.allows(p.Action, r.Verdict) {
+	if !allows(then, p.Action, r.Verdict) {
 		// Whoever withdraws something again should learn who has done it.
-		if d := then.lastDecision(func(d *Decision) bool { return d.Action == p.Action }); d != nil && r.Withdraws() && d.Verdict == r.Verdict {
+		if d := then.DecisionOn(p.Action); d != nil && r.Withdraws() && d.Verdict == r.Verdict {
 			return r.meets(d)
 		}
 		if then.Job.Action(p.Action) == nil && p.Action != "" {
@@ -133,7 +107,7 @@ func (t *Timeline) Judge(p Point, r Ruling) Answer {
 		return Answer{Result: Impossible}
 	}
 
-	if change := t.changeSince(then, p.Action, r); change != "" {
+	if change := changeSince(t, then, p.Action, r); change != "" {
 		return Answer{Result: Changed, change: change, Resent: change == sentAgain && r.Verdict == history.Reject}
 	}
 	switch a := t.Job.Action(p.Action); {
@@ -141,7 +115,7 @@ func (t *Timeline) Judge(p Point, r Ruling) Answer {
 		return Answer{Result: Lands}
 	case a.CurrentHold() == nil:
 		return Answer{Result: Busy}
-	case !t.allows(p.Action, r.Verdict): // It has expired, for example.
+	case !allows(t, p.Action, r.Verdict): // It has expired, for example.
 		return Answer{Result: Impossible}
 	default:
 		return Answer{Result: Lands, hold: a.HoldID}
@@ -157,31 +131,31 @@ func (r Ruling) meets(d *Decision) Answer {
 }
 
 // allows reports whether a verdict is possible for an action, or for the job if action is empty.
-func (t *Timeline) allows(action, verdict string) bool {
-	a := t.Job.Action(action)
+func allows(t *Timeline, action, verdict string) bool {
+	a := t.Action(action)
 	switch {
 	case verdict == GiveUp: // After a restore, that includes a job that looks done.
 		return action == "" && t.Job.Open() == nil && !t.Job.Finished
 	case a == nil:
 		return false
 	case verdict == Cancel:
-		return t.CancelVerdict(a) != ""
+		return a.CanCancel()
 	case verdict == AnyVerdict:
-		return t.allows(action, Cancel) || t.allows(action, history.Confirm)
-	case t.Job.HeldBy(a.HoldID) != a:
+		return allows(t, action, Cancel) || allows(t, action, history.Confirm)
+	case t.Job.HeldBy(a.HoldID) != a.Action:
 		return false
 	case verdict == CheckNow:
-		return CaseOf(t.For(a)).Allows(CheckNow)
+		return CaseOf(a, false).Allows(CheckNow)
 	}
-	return verdict == history.Confirm || t.facts(a).CheckDecision(verdict) == nil
+	return verdict == history.Confirm || a.Facts().CheckDecision(verdict) == nil
 }
 
 // changeSince returns a phrase that says what makes an earlier view of an action, or of the job,
 // out of date for a ruling. It is empty if nothing does.
-func (t *Timeline) changeSince(then *Timeline, action string, r Ruling) string {
+func changeSince(t, then *Timeline, action string, r Ruling) string {
 	if action == "" {
 		if t.Job.Finished || len(t.Job.Actions) > len(then.Job.Actions) {
-			return "the job is now " + strings.ToLower(string(t.JobState())) + ", and has " + Requests(len(t.Job.Actions))
+			return "the job is now " + strings.ToLower(string(t.State())) + ", and has " + Requests(len(t.Job.Actions))
 		}
 		return ""
 	}
@@ -196,7 +170,7 @@ func (t *Timeline) changeSince(then *Timeline, action string, r Ruling) string {
 	case !r.needsHold() || a.Sent <= old.Sent:
 	case r.Verdict == history.Reject: // A key rules out a second effect, but a rejection says that there was none.
 		return sentAgain
-	case old.Sent == 0 || !t.isOneEffect(a):
+	case old.Sent == 0 || !isOneEffect(a):
 		return sentAgain
 	}
 	return ""
@@ -209,7 +183,7 @@ const cancelFirst = "Cancel first, which stops the retries. Then look at the ser
 
 // isOneEffect reports whether all of an action's requests together can't have done more than the
 // first one alone. That keeps a confirmation possible during an outage, in which workers keep retrying.
-func (t *Timeline) isOneEffect(a *history.Action) bool {
+func isOneEffect(a *history.Action) bool {
 	terms := a.KnownTerms()
 	sentWithin := time.Duration(a.LastSendMS-a.FirstSendMS) * time.Millisecond
 	return terms.Repeatable || sentWithin < terms.Kept()

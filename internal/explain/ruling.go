@@ -1,7 +1,6 @@
 package explain
 
 import (
-	"strings"
 	"unicode/utf8"
 
 	"github.com/intentlog/intentlog/internal/decide"
@@ -39,7 +38,7 @@ const maxReason = 8000
 func (r Ruling) Clean() (Ruling, *InputError) {
 	r.By = Trim(r.By)
 	r.Reference = Trim(r.Reference)
-	r.Why = lineBreaks.Replace(Trim(r.Why))
+	r.Why = unifyBreaks(Trim(r.Why))
 	if r.Withdraws() { // Only the reason for resolving a hold can have several lines.
 		r.Why = oneLine(r.Why)
 	}
@@ -60,6 +59,3 @@ func (r Ruling) Clean() (Ruling, *InputError) {
 	}
 	return r, nil
 }
-
-// lineBreaks unifies the line breaks of browsers and of Windows.
-var lineBreaks = strings.NewReplacer("\r\n", "\n", "\r", "\n")

@@ -17,7 +17,7 @@ import (
 type Heartbeats map[string]time.Duration
 
 // ReadHeartbeats returns the heartbeats of the log's workers. It returns nil if the store doesn't
-// offer them or they can't be read, which [Overview.Warnings] reports.
+// offer them or they can't be read, of which the overview warns.
 func ReadHeartbeats(ctx context.Context, log store.WorkerStore) Heartbeats {
 	listWorkers := storeadmin.Of(log).Workers
 	if listWorkers == nil {
@@ -71,7 +71,7 @@ func runningJobs(ctx context.Context, log store.WorkerStore, f store.Filter) (ma
 	f.States = []store.State{store.Waiting}
 	err := eachPage(ctx, log, f, func(page []store.Entry) error {
 		claimed := slices.DeleteFunc(page, func(e store.Entry) bool { return e.Worker == "" })
-		timelines := ReadEntries(ctx, log, claimed)
+		timelines := ReadEntries(ctx, log, claimed, nil)
 		for _, t := range timelines {
 			if t.State() == InProgress && t.hasHeartbeat() {
 				running[t.ID] = true

@@ -1,11 +1,7 @@
 package explain
 
 import (
-	"context"
-
 	"github.com/intentlog/intentlog/internal/history"
-	"github.com/intentlog/intentlog/receipt"
-	"github.com/intentlog/intentlog/store"
 )
 
 // A request that was saved for a sandbox is held as unknown_target once its target has another host.
@@ -28,45 +24,10 @@ func mayLeaveSandbox(a *history.Action) bool {
 	return a.Terms.TestHost != "" && !a.Hold.LeftSandbox && a.Accepted == ""
 }
 
-// sandboxCount counts a target's holds with the reason unknown_target.
-type sandboxCount struct{ left, other int }
-
-// readSandboxes tells the two kinds of holds apart, which the index can't. To keep an overview fast,
-// it reads only the oldest.
-func (o *Overview) readSandboxes(ctx context.Context, log store.WorkerStore) error {
-	const maxRead = 1000
-	q := Query{Reason: string(receipt.ReasonUnknownTarget)}
-	if o.Jobs(q) == 0 {
-		return nil
+// DescribeSandboxHolds says what is wrong with a group of such holds, and what to do about it.
+func DescribeSandboxHolds(service string, mayHaveOthers bool) (title, next string) {
+	if mayHaveOthers {
+		return sandboxMix.about(service)
 	}
-	entries, err := q.Entries(ctx, log, maxRead)
-
-	o.sandboxes = map[string]sandboxCount{}
-	for _, t := range ReadEntries(ctx, log, entries) {
-		count := o.sandboxes[t.entry.Target]
-		if a := t.Job.Open(); a != nil && a.Hold.LeftSandbox {
-			count.left++
-		} else {
-			count.other++
-		}
-		o.sandboxes[t.entry.Target] = count
-	}
-	return err
-}
-
-// describeUnknownTarget is [Group.describe] for the reason unknown_target.
-func (g *Group) describeUnknownTarget() (title, next string) {
-	var all sandboxCount
-	for target := range g.targets {
-		all.left += g.sandboxes[target].left
-		all.other += g.sandboxes[target].other
-	}
-
-	switch {
-	case all.left == 0 && all.other >= g.Jobs:
-		return describeHold(g.Reason, g.service, g.Auto)
-	case all.other == 0 && all.left >= g.Jobs:
-		return sandboxWording.about(g.service)
-	}
-	return sandboxMix.about(g.service)
+	return sandboxWording.about(service)
 }

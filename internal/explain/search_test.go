@@ -21,7 +21,7 @@ import (
 
 func search(t *testing.T, log store.WorkerStore, s explain.Search) *explain.Found {
 	t.Helper()
-	found, err := s.Run(t.Context(), log, 10, func(int, []*explain.Timeline) {})
+	found, err := s.Run(t.Context(), log, 10, func(int, []explain.Row) {})
 	require.NoError(t, err)
 	require.LessOrEqual(t, len(found.Rows), 10)
 	return found
@@ -40,7 +40,7 @@ func TestSearchTimeLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := memstore.New(nil)
 		require.NoError(t, holds.Fill(t.Context(), log, 2100))
-		found, err := explain.Search{Text: "ferrand"}.Run(t.Context(), log, 10, func(int, []*explain.Timeline) { time.Sleep(time.Hour) })
+		found, err := explain.Search{Text: "ferrand"}.Run(t.Context(), log, 10, func(int, []explain.Row) { time.Sleep(time.Hour) })
 		require.NoError(t, err)
 		require.Contains(t, found.Summary(), "stopped after 2,000 jobs")
 	})
@@ -118,7 +118,7 @@ func TestSearchHoldsFirst(t *testing.T) {
 	require.NoError(t, w.Resolve(t.Context(), hold(t, w, "pay", []byte("Nordwind")), intentlog.Resolution{Verdict: intentlog.Confirm, By: "ada", Why: "there"}))
 	found := search(t, log, explain.Search{Text: "nordwind"})
 	require.Equal(t, 2, found.Matches)
-	require.Equal(t, "invoice-0", found.Rows[0].ID)
+	require.Equal(t, "invoice-0", found.Rows[0].Timeline.ID)
 }
 
 // Each decision is exported with the request that it was about.
@@ -127,7 +127,7 @@ func TestExportDecisions(t *testing.T) {
 	require.NoError(t, w.Resolve(t.Context(), hold(t, w, "pay", map[string]int{"amount": 900}), intentlog.Resolution{Verdict: intentlog.Reject, By: "ada", Why: "not there"}))
 	require.NoError(t, w.Resolve(t.Context(), hold(t, w, "fee", map[string]int{"amount": 5}), intentlog.Resolution{Verdict: intentlog.Confirm, By: "bob", Why: "there", Reference: "tx_7"}))
 	var out bytes.Buffer
-	require.NoError(t, explain.Export(&out, explain.JSON, false, func(fn func(*explain.Timeline) error) error {
+	require.NoError(t, explain.Export(&out, explain.JSON, false, func(fn func(explain.Row) error) error {
 		return explain.Search{Decided: time.Now().Add(-time.Hour)}.Each(t.Context(), w.Log(), fn)
 	}))
 	var rows []map[string]string

@@ -2,10 +2,8 @@ package explain
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/ids"
@@ -18,7 +16,7 @@ type Selection struct {
 	Ruling
 	Answers // for the requests on which the ruling doesn't land
 
-	// IsBulk reports that the operator hasn't looked at one hold, but decides many. See [Query.Leaves].
+	// IsBulk reports that the operator hasn't looked at one hold, but decides many. See [Batch.Leaves].
 	IsBulk bool
 
 	Risks map[Risk]int // number of requests, by what could go wrong with them
@@ -41,9 +39,9 @@ type Selection struct {
 
 	contradiction receipt.Reason // of their holds, if those are contradictions
 
-	query      Query           // zero if the requests were named
-	visited    map[string]bool // the jobs in which the query has been looked for; nil for ticked rows
-	keepsStops bool            // see [Query.KeepsStops]
+	batch      Batch           // zero if the requests were named
+	visited    map[string]bool // the jobs in which the batch has been looked for; nil for ticked rows
+	keepsStops bool            // see [Batch.KeepsStops]
 	approved   int             // see [Selection.Approve]
 	ended      []string        // see [Selection.NameEnded]
 	gaveUp     bool            // ended may be incomplete
@@ -70,7 +68,7 @@ func (s *Selection) Add(t *Timeline, points ...Point) (answers []Answer) {
 		s.Risks = map[Risk]int{}
 	}
 
-	var first *history.Action
+	var first *Action
 	lands := map[string]bool{}
 	for _, p := range points {
 		answer := s.judge(t, p)
@@ -92,8 +90,8 @@ func (s *Selection) Add(t *Timeline, points ...Point) (answers []Answer) {
 			s.claimed++
 		}
 		s.ready = append(s.ready, selected{p, answer.Result, strings.Clone(answer.hold), t.Job.Events, waits})
-		if a := t.Job.Action(p.Action); a != nil {
-			s.describe(t, p, answer)
+		if a := t.Action(p.Action); a != nil {
+			s.describe(a, p, answer)
 			lands[a.ID] = true
 			if first == nil {
 				first = a
@@ -102,7 +100,7 @@ func (s *Selection) Add(t *Timeline, points ...Point) (answers []Answer) {
 	}
 
 	if first != nil {
-		s.Later.add(t, first, lands)
+		s.Later.add(first, lands)
 	}
 	return answers
 }
@@ -111,50 +109,44 @@ func (s *Selection) Add(t *Timeline, points ...Point) (answers []Answer) {
 // that the operator didn't ask for.
 func (s *Selection) judge(t *Timeline, p Point) Answer {
 	// A hold that has become a contradiction since is for the rule, which says that it has changed.
-	if a := t.Job.Action(p.Action); t.Err == nil && a != nil && a.Contradiction != nil && s.leaves(t.upTo(p.Events).Job.Action(p.Action)) {
+	if a := t.Job.Action(p.Action); t.Err == nil && a != nil && a.Contradiction != nil && s.leaves(t.upTo(p.Events).Action(p.Action)) {
 		return Answer{Result: Contradictory, reason: a.Contradiction.Reason}
 	}
 
-	answer := t.Judge(p, s.Ruling)
+	answer := Judge(t, p, s.Ruling)
 	if s.keepsStops && answer.Result == Lands {
-		if stop := t.StopOf(t.Job.Action(p.Action)); stop != nil {
+		if stop := t.Action(p.Action).StoppedBy(); stop != nil {
 			return Answer{Result: WasStopped, Decision: stop}
 		}
 	}
 	return answer
 }
 
-// leaves is [Query.Leaves] for the selection's ruling.
-func (s *Selection) leaves(a *history.Action) bool {
-	return s.IsBulk && s.Verdict != CheckNow && s.query.Leaves(a)
-}
-
-// isClaimed reports whether a worker may be sending one of the job's requests.
-func (t *Timeline) isClaimed() bool {
-	return !t.Job.Idle() && t.Now.Sub(time.UnixMilli(t.Job.LastMS)) < t.Job.Claim.Lease()
+// leaves is [Batch.Leaves] for the selection's ruling.
+func (s *Selection) leaves(a *Action) bool {
+	return s.IsBulk && s.Verdict != CheckNow && s.batch.Leaves(a)
 }
 
 // describe adds what the operator should know about a request before the ruling lands on it.
-func (s *Selection) describe(t *Timeline, p Point, answer Answer) {
+func (s *Selection) describe(a *Action, p Point, answer Answer) {
 	s.names.add(p.Action)
 	if s.Verdict == Cancel || s.Verdict == AnyVerdict {
-		if t.CancelVerdict(t.Job.Action(p.Action)) == history.Stop {
+		if a.CancelVerdict() == history.Stop {
 			s.stops++
 		}
 		return
 	}
 	if answer.Result == Busy { // It has no hold at the moment.
-		t = t.upTo(p.Events)
+		a = a.Timeline.upTo(p.Events).Action(p.Action)
 	}
 
-	t = t.For(t.Job.Action(p.Action))
-	s.Mix.add(t.Failure(), t.ID)
-	if h := t.Subject().Contradiction; h != nil {
+	s.Mix.add(a.Failure(), p.Job)
+	if h := a.Contradiction; h != nil {
 		s.contradiction = h.Reason
 	}
-	s.inDoubt = s.inDoubt || t.Subject().MayHaveArrived()
-	if s.Verdict == history.Retry || !t.Subject().MayHaveArrived() { // Making a Case is slow.
-		for _, risk := range CaseOf(t).Risks(s.Verdict) {
+	s.inDoubt = s.inDoubt || a.MayHaveArrived()
+	if s.Verdict == history.Retry || !a.MayHaveArrived() { // Making a Case is slow.
+		for _, risk := range CaseOf(a, false).Risks(s.Verdict) {
 			s.Risks[risk]++
 		}
 	}
@@ -165,42 +157,42 @@ func (s *Selection) Lands(action string) bool {
 	return slices.ContainsFunc(s.ready, func(r selected) bool { return r.Action == action })
 }
 
-// KeepsStops reports whether a retry of the query's requests leaves out those that are stopped. One
+// KeepsStops reports whether a retry of the batch leaves out those that are stopped. One
 // after an outage must not send them, so only a query that asks for them does.
-func (q Query) KeepsStops() bool { return q.Reason != string(receipt.ReasonCanceled) }
+func (b Batch) KeepsStops() bool { return b.Reason != string(receipt.ReasonCanceled) }
 
-func (q Query) newSelection(r Ruling) *Selection {
-	return &Selection{Ruling: r, IsBulk: true, query: q, keepsStops: r.Verdict == history.Retry && q.KeepsStops()}
+func (b Batch) newSelection(r Ruling) *Selection {
+	return &Selection{Ruling: r, IsBulk: true, batch: b, keepsStops: r.Verdict == history.Retry && b.KeepsStops()}
 }
 
-// SelectMarks selects the rows that a form names by their [Timeline.Mark]. If q.Seen is set, the
+// SelectMarks selects the rows that a form names by their [Action.Mark]. If b.Seen is set, the
 // operator has chosen the verdict at that time, and so must also have seen the requests by then.
 //
 // It fails if a job can't be read, because that says nothing about its requests.
-func (q Query) SelectMarks(ctx context.Context, log store.WorkerStore, r Ruling, marks []string) (*Selection, error) {
-	var jobs []string
+func (b Batch) SelectMarks(ctx context.Context, log store.WorkerStore, r Ruling, marks []string) (*Selection, error) {
+	var named []string
 	byJob := map[string][]string{}
 	for _, mark := range marks {
 		job, _ := ids.Job(mark)
 		if byJob[job] == nil {
-			jobs = append(jobs, job)
+			named = append(named, job)
 		}
 		byJob[job] = append(byJob[job], mark)
 	}
 
-	timelines := ReadAll(ctx, log, jobs...)
+	timelines := ReadAll(ctx, log, named...)
 	if err := ReadError(timelines); err != nil {
 		return nil, err
 	}
 
-	s := q.newSelection(r)
+	s := b.newSelection(r)
 	for _, t := range timelines {
 		var points []Point
 		for _, mark := range byJob[t.ID] {
-			p := t.PointAt(mark)
-			isNewer := t.eventsAt(q.Seen) < p.Events
-			p.Events = min(p.Events, t.eventsAt(q.Seen))
-			if isNewer && !t.upTo(p.Events).allows(p.Action, r.Verdict) {
+			p := PointAt(t, mark)
+			isNewer := t.eventsAt(b.Seen) < p.Events
+			p.Events = min(p.Events, t.eventsAt(b.Seen))
+			if isNewer && !allows(t.upTo(p.Events), p.Action, r.Verdict) {
 				s.Answers.add(p.id(), Answer{Result: Changed})
 			} else {
 				points = append(points, p)
@@ -208,24 +200,8 @@ func (q Query) SelectMarks(ctx context.Context, log store.WorkerStore, r Ruling,
 		}
 
 		// A list that is sorted by amount has a job's requests in any order.
-		slices.SortStableFunc(points, func(a, b Point) int { return t.Job.ActionsFrom(b.Action) - t.Job.ActionsFrom(a.Action) })
+		slices.SortStableFunc(points, func(x, y Point) int { return t.Job.ActionsFrom(y.Action) - t.Job.ActionsFrom(x.Action) })
 		s.Add(t, points...)
 	}
 	return s, nil
-}
-
-// eachRead calls fn for each job that still exists. It fails if one couldn't be read.
-func eachRead(timelines []*Timeline, fn func(*Timeline) error) error {
-	if err := ReadError(timelines); err != nil {
-		return err
-	}
-	for _, t := range timelines {
-		if errors.Is(t.Err, ErrNoJob) { // deleted since it was listed
-			continue
-		}
-		if err := fn(t); err != nil {
-			return err
-		}
-	}
-	return nil
 }

@@ -1,12 +1,15 @@
 package explain
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/intentlog/intentlog/internal/history"
+	"github.com/intentlog/intentlog/receipt"
+	"github.com/intentlog/intentlog/store"
 )
 
 // State is the status of a job or an action, as shown to an operator.
@@ -41,16 +44,30 @@ func States() (names []string) {
 
 var searchable = []State{InProgress, OnHold, Pending, Done, Refused, Rejected, Canceled, Expired, Abandoned, Waiting, PartlyDone, GivenUp, Damaged, Newer}
 
-// isStateOfJobs reports whether no action is ever in a state.
-func isStateOfJobs(s State) bool { return s == Waiting || s == PartlyDone || s == GivenUp }
+// shownAs has the state that operators see for each state of the index.
+var shownAs = [store.Ended]State{store.Active: InProgress, store.Held: OnHold, store.Pending: Pending, store.Waiting: Waiting}
+
+// ShownAs returns the state that operators see for that of an open job in the index.
+func ShownAs(indexed store.State) State { return shownAs[indexed] }
+
+// Indexed is the inverse of [ShownAs]. It reports false for a state that the index doesn't have.
+func (s State) Indexed() (_ store.State, isOpen bool) {
+	if i := slices.Index(shownAs[:], s); i >= 0 {
+		return store.State(i), true
+	}
+	return store.Ended, false
+}
+
+// IsOfJobs reports whether no action is ever in the state.
+func (s State) IsOfJobs() bool { return s == Waiting || s == PartlyDone || s == GivenUp }
 
 // ParseState returns the state with a name, however that is spelled. It also accepts the names that
 // the index uses, such as held. An empty name gives an empty state.
 func ParseState(name string) (State, error) {
 	// British English doubles the l of canceled.
-	plain := func(s string) string { return strings.ReplaceAll(string(fold(s).chars), "ll", "l") }
+	plain := func(s string) string { return strings.ReplaceAll(foldText(s), "ll", "l") }
 	for indexed, shown := range shownAs {
-		if plain(name) == indexed.String() {
+		if plain(name) == store.State(indexed).String() {
 			return shown, nil
 		}
 	}
@@ -80,22 +97,22 @@ func StateOf(a *history.Action) State {
 	case a.Why != "":
 		return Rejected
 	}
-	if r, known := rejections[a.Hold.Reason]; known {
-		return r.state
-	}
-	return Refused
+	return cmp.Or(unrefused[a.Hold.Reason], Refused)
 }
 
-// State returns the state of the action for which the timeline is a row, or else that of the job.
+// unrefused has the states of the actions that were rejected, but not by their service.
+var unrefused = map[receipt.Reason]State{receipt.ReasonCanceled: Canceled, receipt.ReasonExpired: Expired}
+
+// State returns the state of the action or, if its job can't be read to the end, that of the job.
+func (a *Action) State() State {
+	if a.Timeline.Err != nil {
+		return a.Timeline.State()
+	}
+	return StateOf(a.Action)
+}
+
+// State sums up all actions of the job, and what has become of its function.
 func (t *Timeline) State() State {
-	if t.subject != nil && t.Err == nil {
-		return StateOf(t.subject)
-	}
-	return t.JobState()
-}
-
-// JobState sums up all actions of the job, and what has become of its function.
-func (t *Timeline) JobState() State {
 	switch j := t.Job; {
 	case t.unread:
 		return Unread

@@ -7,8 +7,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/intentlog/intentlog/internal/decide"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/ids"
+	"github.com/intentlog/intentlog/internal/ready"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
 )
@@ -31,9 +33,9 @@ type Step struct {
 	Output []byte
 }
 
-// StepsOf returns the steps of a job, in order.
-func StepsOf(t *Timeline) []Step {
-	n := narrator{job: history.Job{ID: t.ID}, now: t.Now, hide: t.HideMessages, named: len(t.Job.Actions) > 1}
+// StepsOf returns the steps of a job, in order. hide is as for [CaseOf].
+func StepsOf(t *Timeline, hide bool) []Step {
+	n := narrator{job: history.Job{ID: t.ID}, now: t.Now, hide: hide, named: len(t.Job.Actions) > 1}
 	for i := range t.Records {
 		n.previous = n.record
 		n.record = &t.Records[i]
@@ -239,7 +241,7 @@ func detail(message string) string {
 
 func (n *narrator) rejected(a *history.Action) {
 	h := a.Hold
-	text := withService(cmp.Or(rejections[h.Reason].text, rejections[receipt.ReasonRejected].text), a.Target())
+	text := withService(cmp.Or(rejections[h.Reason], rejections[receipt.ReasonRejected]), a.Target())
 	switch {
 	case h.Reason == receipt.ReasonCanceled && a.Stop != nil:
 		text = withService(disprovedStop, a.Target())
@@ -264,7 +266,7 @@ func (n *narrator) resolved(a *history.Action, wasDuplicate, wasStopped bool) {
 	_ = history.Decode(n.record.Detail, &r) // validated when the event was applied
 	service := ServiceName(a.Target())
 	who := Line(r.By, 100)
-	why := ": “" + Lines(lineBreaks.Replace(r.Reason)) + "”"
+	why := ": “" + Lines(unifyBreaks(r.Reason)) + "”"
 	repair := IfWrong(r.Decision, service)
 
 	switch {
@@ -313,4 +315,16 @@ func evidenceOf(a *history.Action, hide bool) string {
 		return "The report says: " + message + "."
 	}
 	return "Detail: " + message + "."
+}
+
+// ownWords returns the part of a hold's message that may be shown where payloads are hidden. It is
+// usually empty.
+func ownWords(h *history.Hold) string {
+	if ready.IsFailure(h.Reason, h.Message) {
+		return ready.Failed
+	}
+	if h.LeftSandbox {
+		return decide.ErrLeftSandbox.Error()
+	}
+	return ""
 }

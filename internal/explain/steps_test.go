@@ -40,7 +40,7 @@ func TestStepsShowErrorPageOnce(t *testing.T) {
 		timeline, err := explain.Find(t.Context(), log, "j")
 		require.NoError(t, err)
 		var bodies []string
-		for _, step := range explain.StepsOf(timeline) {
+		for _, step := range explain.StepsOf(timeline, false) {
 			if step.Response.StatusCode != 0 {
 				bodies = append(bodies, string(step.Response.Body))
 			}

@@ -46,7 +46,7 @@ func TestTerm(t *testing.T) {
 		{"€", "5 €", partMatch},
 		{"token1", "https://a.example/?api_key=token1", noMatch},
 	} {
-		m := newMatcher(row.text, nil)
+		m := newMatcher(row.text, "")
 		got, _ := m.rate(m.phrase, row.value, false)
 		assert.Equal(t, row.want, got, "%q in %q", row.text, row.value)
 	}
@@ -59,7 +59,7 @@ func FuzzRawTextHasMatch(f *testing.F) {
 	f.Add("123", "a 123")
 	f.Add("Ørsted & 😀", "<Ørsted & 😀>")
 	f.Fuzz(func(t *testing.T, text, value string) {
-		m := newMatcher(text, nil)
+		m := newMatcher(text, "")
 		quoted, _ := json.Marshal(value)
 		if m == nil || len(m.phrase.variants) == 0 || unescape(value) != value || json.Unmarshal(quoted, &value) != nil {
 			return

@@ -43,7 +43,7 @@ func TestStateRefusedJob(t *testing.T) {
 		return err
 	}))
 	require.Equal(t, explain.Refused, read(t, w).State())
-	for _, step := range explain.StepsOf(read(t, w)) {
+	for _, step := range explain.StepsOf(read(t, w), false) {
 		require.NotEqual(t, explain.Done, step.State, step.Text)
 	}
 }
@@ -62,12 +62,12 @@ func TestPendingSchedule(t *testing.T) {
 		time.Sleep(3 * time.Hour)
 		timeline := recovered(t, w)
 		require.Equal(t, explain.Pending, timeline.State())
-		require.Nil(t, explain.CaseOf(timeline))
-		require.Empty(t, timeline.CancelVerdict(timeline.Subject()))
-		require.Equal(t, "Reference: po_1; Pending since: 00:00 UTC; Next check: 04:00 UTC; Overdue: 3 January, 00:00 UTC", explain.JoinFields(timeline.Schedule()))
+		require.Nil(t, caseOf(timeline))
+		require.Empty(t, timeline.Foremost().CancelVerdict())
+		require.Equal(t, "Reference: po_1; Pending since: 00:00 UTC; Next check: 04:00 UTC; Overdue: 3 January, 00:00 UTC", scheduleOf(t, w, timeline))
 
 		time.Sleep(2 * time.Hour) // No worker is running.
-		require.Contains(t, explain.JoinFields(read(t, w).Schedule()), "Next check: due since 04:00 UTC")
+		require.Contains(t, scheduleOf(t, w, read(t, w)), "Next check: due since 04:00 UTC")
 	})
 }
 
@@ -81,14 +81,14 @@ func TestExpiryPasses(t *testing.T) {
 		require.Error(t, err)
 
 		before := read(t, w)
-		require.Equal(t, "Expires: 01:00 UTC", explain.JoinFields(before.Schedule()))
-		require.Contains(t, explain.CaseOf(before).Safe, "safe until the request expires at 01:00 UTC")
+		require.Equal(t, "Expires: 01:00 UTC", scheduleOf(t, w, before))
+		require.Contains(t, caseOf(before).Safe, "safe until the request expires at 01:00 UTC")
 
 		time.Sleep(time.Hour + 9*time.Minute)
 		after := read(t, w)
-		require.Equal(t, "Expired: 01:00 UTC", explain.JoinFields(after.Schedule()))
-		require.Empty(t, explain.CaseOf(after).Safe)
-		require.Contains(t, explain.CaseOf(after).Next, "has since expired")
+		require.Equal(t, "Expired: 01:00 UTC", scheduleOf(t, w, after))
+		require.Empty(t, caseOf(after).Safe)
+		require.Contains(t, caseOf(after).Next, "has since expired")
 		require.NotContains(t, story(after), "Expires")
 	})
 }
@@ -103,7 +103,7 @@ func TestStateAfterExpiry(t *testing.T) {
 		require.Error(t, err)
 		require.NoError(t, w.Enqueue(t.Context(), "j", "unsent", in))
 		time.Sleep(time.Hour)
-		require.NoError(t, w.Resolve(t.Context(), explain.CaseOf(recovered(t, w)).ID, intentlog.Resolution{Verdict: intentlog.Reject, By: "ada", Why: "not there"}))
+		require.NoError(t, w.Resolve(t.Context(), caseOf(recovered(t, w)).ID, intentlog.Resolution{Verdict: intentlog.Reject, By: "ada", Why: "not there"}))
 		timeline := recovered(t, w)
 		require.Equal(t, explain.Rejected, explain.StateOf(timeline.Job.Action("j/sent")))
 		require.Equal(t, explain.Expired, timeline.State())

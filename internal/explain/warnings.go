@@ -26,17 +26,18 @@ const late = 5 * time.Minute
 // included if it is empty. If hide is true, the errors of OnOutcome are left out, because they may
 // quote a response.
 func (o *Overview) Warnings(ctx context.Context, log store.WorkerStore, target string, hide bool) ([]string, error) {
-	breakers, err := openBreakers(ctx, log, Query{Target: target})
+	q := Query{Target: target}
+	breakers, err := openBreakers(ctx, log, q)
 	warnings := slices.Concat(LossWarning(ctx, log), o.pauseWarnings(target), o.describeBreakers(breakers))
 	if err != nil {
 		// The rest of the overview doesn't depend on heartbeats, so it is still worth showing.
 		warnings = append(warnings, "The workers' heartbeats could not be read, so open circuit breakers are not shown, and running jobs may count as waiting: "+Line(err.Error(), 256))
 	}
 
-	active := o.Groups(Query{State: store.Active.String(), Target: target})
+	active := o.Groups(Query{State: InProgress, Target: target})
 	autoResolving := o.Groups(Query{Target: target, Auto: new(true)})
 	for _, g := range slices.Concat(active, autoResolving) {
-		stalled, err := o.stalledJobs(ctx, log, g, target, breakers)
+		stalled, err := o.stalledJobs(ctx, log, g, q, breakers)
 		if err != nil {
 			return nil, err
 		}
@@ -62,8 +63,8 @@ const forgottenAfter = time.Hour
 
 // forgottenJobs returns a warning if a job's function has failed, and nobody has called it since.
 func (o *Overview) forgottenJobs(ctx context.Context, log store.WorkerStore) ([]string, error) {
-	q := Query{State: store.Waiting.String(), Before: time.Now().Add(-forgottenAfter)}
-	if groups := o.Groups(q); len(groups) == 0 || groups[0].Oldest.After(q.Before) {
+	q := Query{State: Waiting, Until: time.Now().Add(-forgottenAfter)}
+	if groups := o.Groups(q); len(groups) == 0 || groups[0].Oldest.After(q.Until) {
 		return nil, nil
 	}
 
@@ -71,25 +72,25 @@ func (o *Overview) forgottenJobs(ctx context.Context, log store.WorkerStore) ([]
 	if err != nil || len(l.Rows) == 0 {
 		return nil, err
 	}
-	example := Plain(l.Rows[0].ID)
+	example := Plain(l.Rows[0].Timeline.ID)
 	return []string{Count(l.Matches, "job has", "jobs have") + " waited for over an hour for the program to finish its code, such as " + example +
 		". Run it again, or give it up if it will never finish."}, nil
 }
 
 // stalledJobs returns the warnings for a group that workers should be processing. To stay fast, it
 // reads only the group's oldest few jobs.
-func (o *Overview) stalledJobs(ctx context.Context, log store.WorkerStore, g *Group, target string, breakers []limit.Breaker) ([]string, error) {
+func (o *Overview) stalledJobs(ctx context.Context, log store.WorkerStore, g *Group, q Query, breakers []limit.Breaker) ([]string, error) {
 	var warnings []string
 
 	// A worker holds the first few requests to an unknown target and skips the rest.
-	if n := o.behindUnknownTargets(g.Query(target)); n > 0 {
+	if n := o.behindUnknownTargets(g.Narrow(q)); n > 0 {
 		warnings = append(warnings, Jobs(n)+" for "+g.Name()+" cannot continue: the program's target is missing, or needs a change.")
 	}
 	if time.Since(g.Oldest) <= late {
 		return warnings, nil
 	}
 
-	entries, err := g.entries(ctx, log, target, 10)
+	entries, err := g.entries(ctx, log, q, 10)
 	if err != nil {
 		return nil, err
 	}
@@ -113,14 +114,14 @@ func (o *Overview) stalledJobs(ctx context.Context, log store.WorkerStore, g *Gr
 
 	// A worker can't record a hold in a job that it can't read, so only the events reveal such a
 	// job.
-	timelines := ReadEntries(ctx, log, entries)
+	timelines := ReadEntries(ctx, log, entries, nil)
 	if err := ReadError(timelines); err != nil {
 		return nil, err
 	}
-	if i := slices.IndexFunc(timelines, func(t *Timeline) bool { return t.State() == Damaged }); i >= 0 {
+	if i := slices.IndexFunc(timelines, func(l Listed) bool { return l.State() == Damaged }); i >= 0 {
 		warnings = append(warnings, "Job "+Plain(timelines[i].ID)+" cannot be read, so nothing is sent for it. Run intentctl verify.")
 	}
-	if i := slices.IndexFunc(timelines, func(t *Timeline) bool { return t.State() == Newer }); i >= 0 {
+	if i := slices.IndexFunc(timelines, func(l Listed) bool { return l.State() == Newer }); i >= 0 {
 		warnings = append(warnings, "Job "+Plain(timelines[i].ID)+" was written by a newer version of intentlog. Only a worker of that version can continue it.")
 	}
 	return warnings, nil

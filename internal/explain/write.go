@@ -37,7 +37,7 @@ const patience = 35 * time.Second
 // Decide applies the rule to one point of a job, and writes the ruling if it lands. After an error,
 // the ruling may or may not have been saved.
 func (w Writer) Decide(ctx context.Context, t *Timeline, p Point, r Ruling) (Answer, error) {
-	return w.land(ctx, p, r, t.Judge(p, r), time.Now().Add(patience))
+	return w.land(ctx, p, r, Judge(t, p, r), time.Now().Add(patience))
 }
 
 // land writes a ruling whose answer was Lands or Busy. Resolve accepts only the action's current
@@ -63,7 +63,7 @@ func (w Writer) land(ctx context.Context, p Point, r Ruling, answer Answer, dead
 		if readErr != nil {
 			return answer, errors.Join(err, readErr)
 		}
-		answer = NewTimeline(h).Judge(p, r)
+		answer = Judge(NewTimeline(h), p, r)
 
 		isReplaced := errors.Is(err, intentlog.ErrNotHeld)
 		switch {

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/intentlog/intentlog/internal/explain"
-	"github.com/intentlog/intentlog/store"
 )
 
 type workView struct {
@@ -75,15 +74,16 @@ func (srv *server) applyToList(w http.ResponseWriter, r *http.Request, f form) e
 
 // selectFromList selects the requests that a list's form means.
 func (srv *server) selectFromList(ctx context.Context, q explain.Query, f form) (*explain.Selection, error) {
+	b := explain.Batch{Query: q}
 	expected := 0
 	if f.Decision != explain.CheckNow { // A check is harmless, even for a new hold.
-		q.Seen = time.UnixMilli(f.until)
+		b.Seen = time.UnixMilli(f.until)
 		expected = f.expected()
 	}
 	if f.Scope == scopeAll {
-		return q.Select(ctx, srv.log, f.ruling(), expected)
+		return b.Select(ctx, srv.log, f.ruling(), expected)
 	}
-	return q.SelectMarks(ctx, srv.log, f.ruling(), f.Holds)
+	return b.SelectMarks(ctx, srv.log, f.ruling(), f.Holds)
 }
 
 // maxCounted is the length of a list up to which opening it includes a dry run. A longer one gets that
@@ -103,9 +103,9 @@ func (srv *server) preview(ctx context.Context, v *listView) {
 		return
 	}
 
-	q := v.query
-	q.Seen = time.UnixMilli(v.Until)
-	s, err := q.DryRun(ctx, srv.log, explain.Ruling{Verdict: explain.AnyVerdict})
+	b := v.batch
+	b.Seen = time.UnixMilli(v.Until)
+	s, err := b.DryRun(ctx, srv.log, explain.Ruling{Verdict: explain.AnyVerdict})
 	if err != nil {
 		v.Error = "The requests cannot be counted: " + explain.Line(err.Error(), 300)
 		return
@@ -154,17 +154,16 @@ func (srv *server) remainders(ctx context.Context, batch explain.Query) (all []r
 // statesToCheck returns the states in which the rest of a batch can be found. In another state, a
 // filter for holds would have to lose a part, and one with nothing but the state would select the
 // whole log. Either would invite the operator to cancel requests that were never in the batch.
-func statesToCheck(batch explain.Query) []string {
+func statesToCheck(batch explain.Query) []explain.State {
 	filter := valuesOf(batch)
 	filter.Del("state")
 	if batch.NeedsHolds() || len(filter) == 0 {
-		return []string{batch.State}
+		return []explain.State{batch.State}
 	}
-	return []string{store.Active.String(), store.Held.String(), store.Pending.String()}
+	return []explain.State{explain.InProgress, explain.OnHold, explain.Pending}
 }
 
 // stateInWords returns the state of a query as part of a sentence, such as "on hold".
-func stateInWords(state string) string {
-	shown, _ := explain.ParseState(cmp.Or(state, store.Held.String()))
-	return strings.ToLower(string(shown))
+func stateInWords(state explain.State) string {
+	return strings.ToLower(string(cmp.Or(state, explain.OnHold)))
 }

@@ -36,7 +36,7 @@ func (srv *server) check(w http.ResponseWriter, r *http.Request, f form) error {
 		return srv.applyToList(w, r, f)
 	}
 
-	s, err := explain.Query{}.SelectMarks(r.Context(), srv.log, f.ruling(), f.Holds)
+	s, err := explain.Batch{}.SelectMarks(r.Context(), srv.log, f.ruling(), f.Holds)
 	if err != nil {
 		return err
 	}

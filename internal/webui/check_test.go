@@ -173,8 +173,8 @@ func TestCheckReportsLookupThatSettlesNothing(t *testing.T) {
 	}
 }
 
-// The service has asked for a long pause, so "Try now" sends nothing.
-func TestCheckDuringPause(t *testing.T) {
+// The service has asked for a long wait, so "Try now" sends nothing.
+func TestCheckDuringRetryAfter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := &review{t: t, log: memstore.New(nil)}
 		w := r.open(intentlog.Targets{"desk": {Send: func(context.Context, receipt.Request) (*receipt.Receipt, error) {

@@ -48,7 +48,7 @@ func (srv *server) decide(w http.ResponseWriter, r *http.Request, f form) error 
 	// The next page confirms the decision only if it finds that event in the log.
 	var event string
 	if saved, err := explain.Find(ctx, srv.log, t.ID); err == nil {
-		if d := saved.Judge(p, s.Ruling).Decision; d != nil {
+		if d := explain.Judge(saved, p, s.Ruling).Decision; d != nil {
 			event = d.ID
 		}
 	}

@@ -18,7 +18,7 @@ func (srv *server) export(w http.ResponseWriter, r *http.Request) error {
 
 // download sends rows as a CSV file, or as JSON if the parameter "as" is "json". It returns an
 // error only if it hasn't begun the response.
-func (srv *server) download(w http.ResponseWriter, r *http.Request, name string, each func(context.Context, store.WorkerStore, func(*explain.Timeline) error) error) error {
+func (srv *server) download(w http.ResponseWriter, r *http.Request, name string, each func(context.Context, store.WorkerStore, func(explain.Row) error) error) error {
 	format := explain.Spreadsheet
 	extension := ".csv"
 	contentType := "text/csv; charset=utf-8"
@@ -33,8 +33,8 @@ func (srv *server) download(w http.ResponseWriter, r *http.Request, name string,
 	liftDeadline(w)
 	defer srv.acquire(r.Context())()
 	rows := 0
-	err := explain.Export(w, format, srv.HidePayloads, func(write func(*explain.Timeline) error) error {
-		return each(r.Context(), srv.log, func(t *explain.Timeline) error {
+	err := explain.Export(w, format, srv.HidePayloads, func(write func(explain.Row) error) error {
+		return each(r.Context(), srv.log, func(row explain.Row) error {
 			rows++
 			if rows == 1 {
 				w.WriteHeader(http.StatusOK) // Compressing middleware sets its headers here, but not in Flush.
@@ -42,7 +42,7 @@ func (srv *server) download(w http.ResponseWriter, r *http.Request, name string,
 			if rows%1000 == 1 {
 				flush(w)
 			}
-			return write(t)
+			return write(row)
 		})
 	})
 	if err == nil {

@@ -14,7 +14,7 @@ import (
 
 type findView struct {
 	frame
-	explain.Filters
+	explain.Form
 	Where    string
 	Query    url.Values         // of this search; nil if there is none yet
 	Exact    *row               // the job whose ID is the text; nil if there is none
@@ -36,7 +36,7 @@ func (v *findView) Link(name, value string) string {
 
 // search returns the search that the page's parameters describe.
 func (v *findView) search() (explain.Search, error) {
-	s, err := v.Filters.Search(time.Now())
+	s, err := v.Form.Search(time.Now())
 	if err != nil {
 		return s, badFilter(err)
 	}
@@ -71,7 +71,7 @@ func (srv *server) findFailed(w http.ResponseWriter, r *http.Request, v *findVie
 func (srv *server) find(w http.ResponseWriter, r *http.Request) error {
 	ctx := r.Context()
 	text := func(name string) string { return explain.Trim(r.FormValue(name)) }
-	v := &findView{frame: srv.frame(r, "find", "Find"), Where: text("where"), Filters: explain.Filters{
+	v := &findView{frame: srv.frame(r, "find", "Find"), Where: text("where"), Form: explain.Form{
 		Text: text("text"), Target: text("target"), Job: text("job"), Action: text("action"), State: text("state"),
 		Since: text("since"), Until: text("until"), Decided: text("decided"),
 	}}
@@ -101,7 +101,7 @@ func (srv *server) find(w http.ResponseWriter, r *http.Request) error {
 
 	// The search goes on, because another job may have replaced this one.
 	if t, err := explain.Find(ctx, srv.log, v.Text); err == nil {
-		v.Exact = &row{Row: explain.Row{Job: explain.Plain(t.ID), State: t.JobState()}, Link: jobLink(t.ID)}
+		v.Exact = &row{Summary: explain.Summary{Job: explain.Plain(t.ID), State: t.State()}, Link: jobLink(t.ID)}
 	}
 
 	v.State = strings.ToLower(string(s.State))
@@ -111,7 +111,7 @@ func (srv *server) find(w http.ResponseWriter, r *http.Request) error {
 	}
 	v.Progress = srv.withProgress(w, func(report func(progress)) {
 		defer srv.acquire(ctx)()
-		found, err := s.Run(ctx, srv.log, pageRows, func(n int, first []*explain.Timeline) { report(progress{n, srv.rows(first)}) })
+		found, err := s.Run(ctx, srv.log, pageRows, func(n int, first []explain.Row) { report(progress{n, srv.rows(first)}) })
 		if err != nil {
 			v.Error = "The search is incomplete: " + explain.Line(err.Error(), 300)
 		}

@@ -101,10 +101,10 @@ func (f form) cleanRuling() (explain.Ruling, *explain.InputError) {
 // point returns what the operator saw on the page of a job.
 func (f form) point(t *explain.Timeline) explain.Point {
 	if !f.ruling().Withdraws() && len(f.Holds) == 1 {
-		return t.PointAt(f.Holds[0])
+		return explain.PointAt(t, f.Holds[0])
 	}
 
-	p := t.PointAt(f.seen)
+	p := explain.PointAt(t, f.seen)
 	p.Action = ""
 	if name, cancels := strings.CutPrefix(f.Decision, cancelPrefix); cancels {
 		p.Action = ids.Action(t.ID, name)
@@ -114,15 +114,14 @@ func (f form) point(t *explain.Timeline) explain.Point {
 
 // isStale reports whether the decision was chosen for something that the job's page no longer shows.
 func (f form) isStale(t *explain.Timeline) bool {
-	return t.Judge(f.point(t), f.ruling()).Result != explain.Lands
+	return explain.Judge(t, f.point(t), f.ruling()).Result != explain.Lands
 }
 
 // hasSelected reports whether the operator has ticked a row, perhaps before its hold was renewed.
 // A request that was sent again stays ticked after a rejection, because the next step is to cancel it.
-func (f form) hasSelected(row *explain.Timeline) bool {
-	id := row.Subject().ID
-	isRenewed := f.Scope != scopeAll && f.selection != nil && (f.selection.Lands(id) || slices.Contains(f.selection.Resent(), id))
-	return isRenewed || slices.Contains(f.Holds, row.Mark())
+func (f form) hasSelected(a *explain.Action) bool {
+	isRenewed := f.Scope != scopeAll && f.selection != nil && (f.selection.Lands(a.ID) || slices.Contains(f.selection.Resent(), a.ID))
+	return isRenewed || slices.Contains(f.Holds, a.Mark())
 }
 
 // refuse records why nothing was done. Only the first error is kept.

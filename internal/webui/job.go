@@ -11,7 +11,6 @@ import (
 
 	"github.com/intentlog/intentlog/internal/explain"
 	"github.com/intentlog/intentlog/internal/history"
-	"github.com/intentlog/intentlog/internal/ids"
 	"github.com/intentlog/intentlog/receipt"
 )
 
@@ -23,58 +22,62 @@ func (srv *server) job(w http.ResponseWriter, r *http.Request, id string, f form
 	if err != nil {
 		return err
 	}
-
-	t.HideMessages = srv.HidePayloads
-	page := t
-	for _, hold := range t.Holds() {
-		if hold.Subject().ID == id {
-			page = hold
-		}
+	next, err := explain.ReadNextCheck(r.Context(), srv.log, t)
+	if err != nil {
+		return err
 	}
 
-	v := newJobView(srv.frame(r, "", "Job "+explain.Plain(t.ID)), page, f, srv.HidePayloads)
+	shown := t.Foremost()
+	named := t.Action(id)
+	isNamed := named != nil && named.IsDecidable()
+	if isNamed {
+		shown = named
+	}
+
+	v := &jobView{frame: srv.frame(r, "", "Job "+explain.Plain(t.ID)), Form: f}
+	v.fill(t, shown, next, srv.HidePayloads)
 	v.Summary = strings.TrimSpace(v.Summary + " " + explain.PauseNote(r.Context(), srv.log, t))
 	if srv.worker == nil && !explain.HasSchedule(srv.log) {
 		v.NoCheck = explain.CheckElsewhere
 	}
-	if page != t {
+	if isNamed {
 		v.ID = id
 	}
-	if actions := t.Actions(); len(actions) > 1 {
+	if actions := explain.RowsOf(t, next); len(actions) > 1 {
 		v.Actions = srv.rows(actions)
 	}
 	if d := t.DecisionByID(r.URL.Query().Get("decision")); d != nil {
-		v.Notice = savedNotice(page, d, srv.user(r))
+		v.Notice = savedNotice(shown, d, srv.user(r))
 	}
 	srv.show(w, r, f.httpStatus(), "job", v)
 	return nil
 }
 
 // savedNotice confirms a decision that the log has. The page below it may look just as it did
-// before, so it also says what that is about now.
-func savedNotice(t *explain.Timeline, d *explain.Decision, user string) string {
+// before, so it also says what that is about now. shown may be nil.
+func savedNotice(shown *explain.Action, d *explain.Decision, user string) string {
 	notice := d.Named() + "."
 	if d.By == explain.Trim(user) {
 		notice = "Your decision was saved. " + notice
 	}
 
 	switch {
-	case t.State() != explain.OnHold:
+	case shown == nil || shown.State() != explain.OnHold:
 		return notice
 	case d.Verdict == history.Stop:
 		return notice + " " + explain.StopEffect
-	case t.Subject().ID == d.Action:
+	case shown.ID == d.Action:
 		return notice + " The request is on hold again."
 	}
-	return notice + " Another request of this job, “" + explain.Plain(t.Name()) + "”, is on hold now."
+	return notice + " Another request of this job, “" + explain.Plain(shown.Name()) + "”, is on hold now."
 }
 
 type jobView struct {
 	frame
-	Row     explain.Row
+	Row     explain.Summary
 	ID      string
 	Seen    string // the ID of the job's last event
-	Subject string // the name of the action that Request and Case are about
+	Action  string // the name of the action that Request and Case are about
 	State   explain.State
 	Actions []row  // set if there are several
 	Heading string // defaults to the job's ID
@@ -95,12 +98,27 @@ type stepView struct {
 	Returned string       // by the job's code; empty if payloads are hidden
 }
 
-func newJobView(fr frame, t *explain.Timeline, f form, hide bool) *jobView {
-	v := &jobView{frame: fr, Row: explain.RowOf(t.For(t.Subject()), hide), ID: t.ID, Seen: t.Job.Last, Subject: explain.Plain(t.Name()), State: t.JobState(), Summary: t.Summary(), Form: f}
+// fill describes a job, and the action that its page is about. That is nil if the job has none.
+func (v *jobView) fill(t *explain.Timeline, shown *explain.Action, next explain.Check, hide bool) {
+	about := explain.JobRow(t)
+	if shown != nil {
+		about = explain.ActionRow(shown)
+		about.Next = next
+		v.Action = explain.Plain(shown.Name())
+		v.Request = newRequestView(shown.Action, hide)
+		v.Later = explain.LaterThan(shown).Names
+	}
+
+	f := v.Form
+	v.Row = about.Summary(hide)
+	v.ID = t.ID
+	v.Seen = t.Job.Last
+	v.State = t.State()
+	v.Summary = explain.Situation(t)
 	v.Notice = f.Notice
 	v.Alert = f.Alert
 
-	switch c := explain.CaseOf(t); {
+	switch c := cmp.Or(explain.CaseOfUnreadable(t), explain.CaseOf(shown, hide)); {
 	case c == nil:
 	case c.ID == "":
 		v.Heading = c.Title
@@ -115,28 +133,23 @@ func newJobView(fr frame, t *explain.Timeline, f form, hide bool) *jobView {
 	}
 	v.Title = cmp.Or(v.Heading, v.Title)
 
-	v.Choices = append(v.Choices, cancelChoices(t)...)
+	v.Choices = append(v.Choices, cancelChoices(t, shown)...)
 	if t.CanGiveUp() {
 		v.Choices = append(v.Choices, explain.Choice{Value: explain.GiveUp, Label: "Give up the job", Button: "Give up the job", Effect: explain.GiveUpEffect})
 	}
 
 	switch {
 	case f.Error == "":
-	case !v.stillOffers(f, t):
+	case !v.stillOffers(f, t, shown):
 		v.Form = form{}
 		v.Alert = f.Error + " You had typed: “" + explain.Lines(f.Why) + "”"
 	case v.Case != nil && f.isStale(t):
 		v.Form.Decision = "" // It was chosen for another hold.
 	}
 
-	subject := t.Subject()
-	if subject != nil {
-		v.Request = newRequestView(subject, hide)
-		v.Later = t.LaterThan(subject).Names
-	}
-	for _, step := range explain.StepsOf(t) {
+	for _, step := range explain.StepsOf(t, hide) {
 		s := stepView{Step: step, Body: responseText(step.Response, hide)}
-		if step.Saved != nil && step.Saved.ID != subject.ID {
+		if step.Saved != nil && step.Saved.ID != shown.ID {
 			s.Request = newRequestView(step.Saved, hide)
 		}
 		if !hide {
@@ -144,16 +157,14 @@ func newJobView(fr frame, t *explain.Timeline, f form, hide bool) *jobView {
 		}
 		v.Steps = append(v.Steps, s)
 	}
-	return v
 }
 
 // cancelChoices returns a choice for each of the job's requests that can be canceled or stopped.
-func cancelChoices(t *explain.Timeline) (choices []explain.Choice) {
-	for i := range t.Job.Actions {
-		a := &t.Job.Actions[i]
+func cancelChoices(t *explain.Timeline, shown *explain.Action) (choices []explain.Choice) {
+	for _, a := range t.Actions() {
 		verb := "Cancel"
 		effect := explain.CancelEffect + " The job continues."
-		switch t.CancelVerdict(a) {
+		switch a.CancelVerdict() {
 		case "":
 			continue
 		case history.Stop:
@@ -161,9 +172,9 @@ func cancelChoices(t *explain.Timeline) (choices []explain.Choice) {
 			effect = explain.StopEffect
 		}
 
-		_, name := ids.Split(a.ID)
+		name := a.Name()
 		choice := explain.Choice{Value: cancelPrefix + name, Label: verb + " it", Button: verb + " the request", Effect: effect}
-		if a != t.Subject() {
+		if a.ID != shown.ID {
 			choice.Label = verb + " the later request “" + name + "”"
 		}
 		choices = append(choices, choice)
@@ -173,11 +184,11 @@ func cancelChoices(t *explain.Timeline) (choices []explain.Choice) {
 
 // stillOffers reports whether the page's form is still about the request for which f was submitted.
 // If the job has moved on, the operator's input must not be filled in for its next request.
-func (v *jobView) stillOffers(f form, t *explain.Timeline) bool {
+func (v *jobView) stillOffers(f form, t *explain.Timeline, shown *explain.Action) bool {
 	if f.ruling().Withdraws() || len(f.Holds) == 0 {
 		return slices.ContainsFunc(v.Choices, func(c explain.Choice) bool { return c.Value == f.Decision || f.Decision == "" })
 	}
-	return v.Case != nil && f.point(t).Action == t.Subject().ID
+	return v.Case != nil && f.point(t).Action == shown.ID
 }
 
 // requestView is a saved request as the page shows it.

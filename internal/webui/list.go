@@ -9,7 +9,6 @@ import (
 
 	"github.com/intentlog/intentlog/internal/explain"
 	"github.com/intentlog/intentlog/internal/history"
-	"github.com/intentlog/intentlog/store"
 )
 
 // list shows the requests that match a filter, along with the form for deciding in bulk. f is the
@@ -72,7 +71,7 @@ type listView struct {
 	Typo          string // the mistake in the filter; if set, the page has only that filter
 	HidePayloads  bool
 	Form          form
-	query         explain.Query
+	batch         explain.Batch
 	groups        []*explain.Group
 
 	Progress iter.Seq[progress] // if set, it reads every job, and then sets Title and the fields below
@@ -101,7 +100,7 @@ type listView struct {
 func newListView(fr frame, r *http.Request, q explain.Query, o *explain.Overview, f form) *listView {
 	v := &listView{
 		frame: fr, Query: valuesOf(q), After: r.FormValue("after"), Indexed: o.Jobs(q), Held: o.Jobs(explain.Query{}),
-		Services: o.Services(), Pauses: o.Pauses(q.Target), Form: f, query: q, groups: o.Groups(q),
+		Services: o.Services(), Pauses: o.Pauses(q.Target), Form: f, batch: explain.Batch{Query: q}, groups: o.Groups(q),
 	}
 	v.Notice = f.Notice
 	v.Alert = f.Alert
@@ -139,11 +138,11 @@ func (v *listView) fill(l *explain.Listing, rows []row) {
 }
 
 func (v *listView) title() string {
-	title := explain.Requests(v.Count) + " " + stateInWords(v.query.State)
+	title := explain.Requests(v.Count) + " " + stateInWords(v.batch.State)
 	switch {
 	case v.Count == 0:
 		return "No request matches"
-	case v.query.State == store.Waiting.String():
+	case v.batch.State == explain.Waiting:
 		return explain.Jobs(v.Count) + " waiting"
 	case v.Group != nil:
 		return v.Group.Name() + ": " + title
@@ -153,25 +152,27 @@ func (v *listView) title() string {
 
 // offerChoices sets the decisions that the bulk form offers. The form has the warnings for every row
 // of this page. It never calls a retry safe, because other pages may differ.
-func (v *listView) offerChoices(timelines []*explain.Timeline, rows []row) {
+func (v *listView) offerChoices(listed []explain.Row, rows []row) {
 	var sample *explain.Case
 	var canRetry, canCancel bool
 	risks := map[string][]explain.Risk{v.Form.Decision: v.Form.Risks}
-	for i, t := range timelines {
+	for i, row := range listed {
+		t := row.Timeline
+		a := row.Action
 		v.Until = max(v.Until, t.Now.UnixMilli(), t.Job.LastMS) // The clock may have been set back.
-		if v.query.Leaves(t.Subject()) {
+		if v.batch.Leaves(a) {
 			v.leavesRows = v.User != ""
 			continue
 		}
 
-		c := explain.CaseOf(t)
-		isCancelable := t.CanCancel()
+		c := explain.CaseOf(a, false)
+		isCancelable := a.CanCancel()
 		if !c.Allows(history.Confirm) && !isCancelable {
 			continue
 		}
 
-		rows[i].Mark = t.Mark()
-		rows[i].Selected = v.Form.hasSelected(t)
+		rows[i].Mark = a.Mark()
+		rows[i].Selected = v.Form.hasSelected(a)
 		canCancel = canCancel || isCancelable
 		if !c.Allows(history.Confirm) {
 			continue
@@ -181,7 +182,7 @@ func (v *listView) offerChoices(timelines []*explain.Timeline, rows []row) {
 		v.InDoubt = v.InDoubt || c.MayHaveArrived
 		v.CanCheck = v.CanCheck || c.Allows(explain.CheckNow)
 		risks[history.Confirm] = append(risks[history.Confirm], c.Risks(history.Confirm)...)
-		if !c.Stopped || !v.query.KeepsStops() {
+		if !c.Stopped || !v.batch.KeepsStops() {
 			canRetry = canRetry || c.OffersRetry()
 			risks[history.Retry] = append(risks[history.Retry], c.Risks(history.Retry)...)
 		}

@@ -38,14 +38,14 @@ func (srv *server) showOverview(w http.ResponseWriter, r *http.Request, f pauseF
 	}
 
 	var rows [][]row
-	for _, job := range explain.ReadEntries(ctx, srv.log, entries) {
-		held := all.Rows([]*explain.Timeline{job})
+	for _, job := range explain.ReadEntries(ctx, srv.log, entries, nil) {
+		held := all.Rows([]explain.Listed{job})
 		rows = append(rows, srv.rows(held[:min(len(held), few)]))
 	}
 
 	manual := explain.Query{Auto: new(false)}
 	auto := explain.Query{Auto: new(true)}
-	pending := explain.Query{State: store.Pending.String()}
+	pending := explain.Query{State: explain.Pending}
 
 	title := "Nothing needs a decision"
 	if n := o.Jobs(manual); n > 0 {
@@ -66,8 +66,8 @@ func (srv *server) showOverview(w http.ResponseWriter, r *http.Request, f pauseF
 		Pending:   groupViews(o.Groups(pending), nil, nil),
 		Resolving: o.Jobs(auto),
 		Accepted:  o.Jobs(pending),
-		Active:    o.Jobs(explain.Query{State: store.Active.String()}),
-		Waiting:   o.Jobs(explain.Query{State: store.Waiting.String()}),
+		Active:    o.Jobs(explain.Query{State: explain.InProgress}),
+		Waiting:   o.Jobs(explain.Query{State: explain.Waiting}),
 		Unheld:    o.Unheld(""),
 	})
 	return nil
@@ -96,7 +96,7 @@ type groupView struct {
 // groupViews sorts rows into their groups. rows[i] must be the rows of entries[i].
 func groupViews(groups []*explain.Group, entries []store.Entry, rows [][]row) (views []groupView) {
 	for _, g := range groups {
-		v := groupView{Group: g, Link: "list?" + valuesOf(g.Query("")).Encode()}
+		v := groupView{Group: g, Link: "list?" + valuesOf(g.Narrow(explain.Query{})).Encode()}
 		for i, e := range entries {
 			if g.Has(e) {
 				v.Rows = append(v.Rows, rows[i]...)

@@ -89,7 +89,7 @@ func checkParameters(r *http.Request, known []string) error {
 // queryOf parses a query from the URL or a form.
 func queryOf(r *http.Request) (q explain.Query, err error) {
 	text := func(name string) string { return explain.Trim(r.FormValue(name)) }
-	q = explain.Query{State: text("state"), Target: text("target"), Reason: text("reason"), Failure: text("failure"), Job: text("job"), Action: text("action")}
+	q = explain.Query{State: explain.State(text("state")), Target: text("target"), Reason: text("reason"), Failure: text("failure"), Job: text("job"), Action: text("action")}
 	if auto, err := strconv.ParseBool(text("auto")); err == nil {
 		q.Auto = &auto
 	} else if text("auto") != "" {
@@ -100,7 +100,7 @@ func queryOf(r *http.Request) (q explain.Query, err error) {
 		return q, badFilter(err)
 	}
 
-	q, err = q.Within(explain.Period{Since: text("since"), Older: text("older")}, time.Now().Truncate(time.Millisecond))
+	q.Filter, err = q.Within(explain.Period{Since: text("since"), Older: text("older")}, time.Now().Truncate(time.Millisecond))
 	if err != nil {
 		return q, badFilter(err)
 	}
@@ -117,12 +117,15 @@ func valuesOf(q explain.Query) url.Values {
 	v := url.Values{}
 	period := q.Period()
 	for name, value := range map[string]string{
-		"state": q.State, "target": q.Target, "reason": q.Reason, "failure": q.Failure, "job": q.Job, "action": q.Action,
+		"target": q.Target, "reason": q.Reason, "failure": q.Failure, "job": q.Job, "action": q.Action,
 		"since": period.Since, "older": period.Older,
 	} {
 		if value != "" {
 			v.Set(name, value)
 		}
+	}
+	if indexed, isOpen := q.State.Indexed(); isOpen {
+		v.Set("state", indexed.String())
 	}
 	if q.Auto != nil {
 		v.Set("auto", strconv.FormatBool(*q.Auto))

@@ -57,7 +57,7 @@ type problemView struct {
 
 // row is one request in a list.
 type row struct {
-	explain.Row
+	explain.Summary
 	Link     string
 	Mark     string // set in a list with a form, if a decision is possible
 	Selected bool
@@ -71,18 +71,18 @@ type progress struct {
 	Rows []row // results since the last report
 }
 
-func (srv *server) rows(timelines []*explain.Timeline) (rows []row) {
-	for _, t := range timelines {
-		rows = append(rows, row{Row: explain.RowOf(t, srv.HidePayloads), Link: rowLink(t)})
+func (srv *server) rows(all []explain.Row) (rows []row) {
+	for _, r := range all {
+		rows = append(rows, row{Summary: r.Summary(srv.HidePayloads), Link: rowLink(r)})
 	}
 	return rows
 }
 
 // rowLink returns the link to a row's job. It names the action only if the job's page would
 // otherwise offer another hold.
-func rowLink(t *explain.Timeline) string {
-	if a := t.Subject(); t.State() == explain.OnHold && a != t.For(nil).Subject() {
+func rowLink(r explain.Row) string {
+	if a := r.Action; a != nil && a.State() == explain.OnHold && !a.IsForemost() {
 		return jobLink(a.ID)
 	}
-	return jobLink(t.ID)
+	return jobLink(r.Timeline.ID)
 }

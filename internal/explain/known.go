@@ -13,37 +13,49 @@ import (
 	"github.com/intentlog/intentlog/store"
 )
 
-// ErrUnknownTarget reports that a query names a target that doesn't appear in the log.
+// ErrUnknownAction reports that a filter names an action that doesn't appear in the log.
+var ErrUnknownAction = errors.New("unknown action")
+
+// CheckAction returns [ErrUnknownAction] unless the filter selects an action of the log. A
+// misspelled name would otherwise look as if no wrong request had been made.
+func (f Filter) CheckAction(ctx context.Context, log store.WorkerStore) (err error) {
+	if f.Action == "" {
+		return nil
+	}
+
+	// The open jobs come first, because they are few, and usually have it.
+	var names Names
+	for _, all := range []bool{false, true} {
+		names = Names{}
+		isFound := false
+		err = ViewEach(ctx, log, all, func(h store.History) error {
+			for i := range h.Records {
+				if r := &h.Records[i]; r.Type == store.ActionRequested {
+					isFound = isFound || f.HasAction(r.ActionID)
+					names.add(r.ActionID)
+				}
+			}
+			if isFound {
+				return errEnough
+			}
+			return nil
+		})
+		if isFound {
+			return nil
+		}
+	}
+
+	switch {
+	case err != nil:
+		return err
+	case len(names) == 0:
+		return fmt.Errorf("%w %.80q: the log has no actions", ErrUnknownAction, f.Action)
+	}
+	return fmt.Errorf("%w %.80q: the log has %s; give a name without its job, and to match a prefix, end it with *", ErrUnknownAction, f.Action, names)
+}
+
+// ErrUnknownTarget reports that a filter names a target that doesn't appear in the log.
 var ErrUnknownTarget = errors.New("unknown target")
-
-// Prepare returns a query with what it needs to know about the log.
-func (o *Overview) Prepare(q Query) Query {
-	q.mixed = slices.ContainsFunc(o.counts, func(g store.Group) bool { return g.State == store.Held && hasSeveralHolds(g.Reason) })
-	return q
-}
-
-// Complete is like [Overview.Prepare] for a query that an operator has typed. It fails if the log
-// doesn't know its target or its action; see [IsMisspelled].
-func (o *Overview) Complete(ctx context.Context, log store.WorkerStore, q Query) (_ Query, err error) {
-	q.Target, err = o.FindTarget(ctx, log, q.Target)
-	if err == nil {
-		err = checkAction(ctx, log, q.Action)
-	}
-	return o.Prepare(q), err
-}
-
-// Complete returns the search with its target as the log spells it. It fails as [Overview.Complete]
-// does.
-func (s Search) Complete(ctx context.Context, log store.WorkerStore) (Search, error) {
-	if err := checkAction(ctx, log, s.Action); err != nil || s.Target == "" {
-		return s, err
-	}
-	o, err := ReadOverview(ctx, log)
-	if err == nil {
-		s.Target, err = o.FindTarget(ctx, log, s.Target)
-	}
-	return s, err
-}
 
 // IsMisspelled reports whether an error is about a name in a filter that the log doesn't know.
 func IsMisspelled(err error) bool {
@@ -53,9 +65,10 @@ func IsMisspelled(err error) bool {
 // FindTarget returns a pattern for targets as the log spells it, so that Bank, as a service is
 // displayed, selects bank. If no job of the log has such a target, it returns the pattern and
 // [ErrUnknownTarget]. Otherwise a misspelled name would look like a target that has no holds.
-func (o *Overview) FindTarget(ctx context.Context, log store.WorkerStore, pattern string) (string, error) {
+// open has the counts of the open jobs.
+func FindTarget(ctx context.Context, log store.WorkerStore, open []store.Group, pattern string) (string, error) {
 	targets := map[string]bool{}
-	for _, g := range o.counts {
+	for _, g := range open {
 		targets[g.Target] = true
 	}
 	if spelled := spelling(pattern, slices.Collect(maps.Keys(targets))...); pattern == "" || spelled != "" {
