@@ -207,11 +207,54 @@ linters:
           deny:
             - { pkg: github.com/intentlog/intentlog/recovery, desc: share code through the root or the engine }
             - { pkg: github.com/intentlog/intentlog/store/, desc: the program chooses its store }
+            - { pkg: github.com/intentlog/intentlog/internal/ops, desc: only the console and intentctl link it }
         worker-tools:
           list-mode: lax
-          files: ["${base-path}/worker/*/*.go", "${base-path}/internal/explain/*.go", "${base-path}/internal/webui/*.go", "!$test"]
+          files: ["${base-path}/worker/*/*.go", "${base-path}/internal/ops/*/*.go", "!$test"]
           deny:
             - { pkg: github.com/intentlog/intentlog/recovery, desc: share code through the root or the engine }
+        # The operators' code, in the order of internal/ops/doc.go. Each rule keeps one package out of
+        # those before it.
+        ops-payload:
+          list-mode: lax
+          files: ["${base-path}/internal/ops/display/*.go", "!$test"]
+          deny: [{ pkg: github.com/intentlog/intentlog/internal/ops/payload, desc: it comes later }]
+        ops-match:
+          list-mode: lax
+          files: ["${base-path}/internal/ops/{display,payload}/*.go", "!$test"]
+          deny: [{ pkg: github.com/intentlog/intentlog/internal/ops/match, desc: it comes later }]
+        ops-jobs:
+          list-mode: lax
+          files: ["${base-path}/internal/ops/{display,payload,match}/*.go", "!$test"]
+          deny: [{ pkg: github.com/intentlog/intentlog/internal/ops/jobs, desc: it comes later }]
+        ops-filters:
+          list-mode: lax
+          files: ["${base-path}/internal/ops/{display,payload,match,jobs}/*.go", "!$test"]
+          deny: [{ pkg: github.com/intentlog/intentlog/internal/ops/filters, desc: it comes later }]
+        ops-explain:
+          list-mode: lax
+          files: ["${base-path}/internal/ops/{display,payload,match,jobs,filters}/*.go", "!$test"]
+          deny: [{ pkg: github.com/intentlog/intentlog/internal/ops/explain, desc: it comes later }]
+        ops-table:
+          list-mode: lax
+          files: ["${base-path}/internal/ops/{display,payload,match,jobs,filters,explain}/*.go", "!$test"]
+          deny: [{ pkg: github.com/intentlog/intentlog/internal/ops/table, desc: it comes later }]
+        ops-search:
+          list-mode: lax
+          files: ["${base-path}/internal/ops/{display,payload,match,jobs,filters,explain,table}/*.go", "!$test"]
+          deny: [{ pkg: github.com/intentlog/intentlog/internal/ops/search, desc: it comes later }]
+        ops-backlog:
+          list-mode: lax
+          files: ["${base-path}/internal/ops/{display,payload,match,jobs,filters,explain,table,search}/*.go", "!$test"]
+          deny: [{ pkg: github.com/intentlog/intentlog/internal/ops/backlog, desc: it comes later }]
+        ops-rulings:
+          list-mode: lax
+          files: ["${base-path}/internal/ops/{display,payload,match,jobs,filters,explain,table,search,backlog}/*.go", "!$test"]
+          deny: [{ pkg: github.com/intentlog/intentlog/internal/ops/rulings, desc: it comes later }]
+        ops-webui:
+          list-mode: lax
+          files: ["${base-path}/internal/ops/{display,payload,match,jobs,filters,explain,table,search,backlog,rulings}/*.go", "!$test"]
+          deny: [{ pkg: github.com/intentlog/intentlog/internal/ops/webui, desc: it comes later }]
         # Only tests, examples and test tools may use the test tools.
         shipped:
           list-mode: lax

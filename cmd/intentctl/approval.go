@@ -10,7 +10,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/intentlog/intentlog/internal/explain"
+	"github.com/intentlog/intentlog/internal/ops/display"
+	"github.com/intentlog/intentlog/internal/ops/filters"
+	"github.com/intentlog/intentlog/internal/ops/rulings"
 	"github.com/intentlog/intentlog/store"
 )
 
@@ -54,7 +56,7 @@ func (a *approval) pin(ctx context.Context, log store.WorkerStore) (time.Time, e
 }
 
 // approve returns an error unless the selection is the batch of the dry run.
-func (a *approval) approve(ctx context.Context, log store.WorkerStore, s *explain.Selection) error {
+func (a *approval) approve(ctx context.Context, log store.WorkerStore, s *rulings.Selection) error {
 	if s.Approve(a.count) {
 		return nil
 	}
@@ -64,12 +66,12 @@ func (a *approval) approve(ctx context.Context, log store.WorkerStore, s *explai
 	if s.Resent() != nil {
 		next = stopBatchAdvice
 	}
-	return fmt.Errorf("%s now, not %s, so this run saved nothing\n%s", explain.Count(s.Ready()+s.Yours, "request matches", "requests match"),
-		explain.Number(a.count), strings.Join(slices.Concat(s.News(), s.LeftOut(), []string{next}), "\n"))
+	return fmt.Errorf("%s now, not %s, so this run saved nothing\n%s", display.Count(s.Ready()+s.Yours, "request matches", "requests match"),
+		display.Number(a.count), strings.Join(slices.Concat(s.News(), s.LeftOut(), []string{next}), "\n"))
 }
 
 // printDryRun says what a ruling would do, and how to go ahead.
-func (a *approval) printDryRun(t *tool, s *explain.Selection) {
+func (a *approval) printDryRun(t *tool, s *rulings.Selection) {
 	t.printLines(s.Preview())
 	t.printLines(s.LeftOut())
 	t.printf("Nothing was done. To go ahead, add: --count %s --until %s\n", s.Ready(), a.until.String())
@@ -88,7 +90,7 @@ func (i *instant) String() string {
 }
 
 func (i *instant) Set(s string) error {
-	at, ok := explain.ParseInstant(s)
+	at, ok := filters.ParseInstant(s)
 	if !ok {
 		return errors.New("want the time from a dry run, such as 2026-12-17T09:30:00.250Z; to end a span of time, use --older")
 	}

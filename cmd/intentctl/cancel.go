@@ -10,8 +10,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/intentlog/intentlog/internal/explain"
 	"github.com/intentlog/intentlog/internal/history"
+	"github.com/intentlog/intentlog/internal/ops/jobs"
+	"github.com/intentlog/intentlog/internal/ops/rulings"
 	"github.com/intentlog/intentlog/store"
 )
 
@@ -20,11 +21,11 @@ type canceler struct {
 	*tool
 	filter
 	approval
-	ruling explain.Ruling
+	ruling rulings.Ruling
 }
 
 func cancelCommand(t *tool) *cobra.Command {
-	c := &canceler{tool: t, ruling: explain.Ruling{Verdict: explain.Cancel}}
+	c := &canceler{tool: t, ruling: rulings.Ruling{Verdict: jobs.Cancel}}
 	cmd := &cobra.Command{
 		Use:   "cancel [JOB [ACTION]]",
 		Args:  cobra.MaximumNArgs(2),
@@ -88,12 +89,12 @@ func (c *canceler) cancelNamed(ctx context.Context, log store.WorkerStore, args 
 	if err != nil {
 		return err
 	}
-	name := explain.Name{Job: job}
+	name := rulings.Name{Job: job}
 	if id != job.ID {
 		name.Action = id
 	}
 
-	s := &explain.Selection{Ruling: c.ruling}
+	s := &rulings.Selection{Ruling: c.ruling}
 	if err := addName(c.tool, s, id, name, true); err != nil {
 		return err
 	}
@@ -105,28 +106,28 @@ func (c *canceler) cancelNamed(ctx context.Context, log store.WorkerStore, args 
 	if s.Later.Requests > 0 {
 		c.printf("The job continues, and will still send: %s.\n", s.Later.Names)
 	}
-	points, _ := name.Points(explain.Cancel)
+	points, _ := name.Points(jobs.Cancel)
 	return c.printOutcomes(ctx, log, job.ID, points)
 }
 
 // printOutcomes prints what has become of the actions that a command has named. It returns an error
 // if one of them may have taken effect, so that a script doesn't go on to replace it.
-func (c *canceler) printOutcomes(ctx context.Context, log store.WorkerStore, id string, points []explain.Point) (tooLate error) {
+func (c *canceler) printOutcomes(ctx context.Context, log store.WorkerStore, id string, points []rulings.Point) (tooLate error) {
 	h, err := log.Load(ctx, id) // A view may not have the cancellations yet.
 	if err != nil {
 		return err
 	}
 
-	job := explain.NewTimeline(h)
+	job := jobs.NewTimeline(h)
 	for _, p := range slices.Backward(points) {
 		a := job.Job.Action(p.Action)
 		switch {
 		case a == nil:
 			return fmt.Errorf("action %q is no longer in the log", p.Action)
-		case explain.IsStopped(a):
+		case jobs.IsStopped(a):
 			c.printf("%s: Stopped\n", a.ID)
 		default:
-			c.printf("%s: %s\n", a.ID, explain.StateOf(a))
+			c.printf("%s: %s\n", a.ID, jobs.StateOf(a))
 		}
 
 		if a.Status != history.Rejected || a.Disputed() {

@@ -19,9 +19,9 @@ import (
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
-	"github.com/intentlog/intentlog/internal/explain"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/ids"
+	"github.com/intentlog/intentlog/internal/ops/rulings"
 	"github.com/intentlog/intentlog/internal/test/holds"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/recovery"
@@ -85,7 +85,7 @@ func TestConfirmInterrupted(t *testing.T) {
 	var out bytes.Buffer
 	r := &resolver{
 		tool: &tool{stdout: &out}, filter: filter{older: "1s"}, approval: approval{count: 601, until: instant{time.Now()}},
-		ruling: explain.Ruling{Verdict: history.Confirm, By: "ada", Why: "seen"},
+		ruling: rulings.Ruling{Verdict: history.Confirm, By: "ada", Why: "seen"},
 	}
 	require.Equal(t, exitFailure, r.resolve(ctx, log, nil))
 	left, err := log.List(t.Context(), store.Filter{States: []store.State{store.Held}, Limit: 2000})

@@ -12,8 +12,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/intentlog/intentlog/internal/ops/webui"
 	"github.com/intentlog/intentlog/internal/test/holds"
-	"github.com/intentlog/intentlog/internal/webui"
 	"github.com/intentlog/intentlog/store"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"github.com/intentlog/intentlog/internal/engine"
 	"github.com/intentlog/intentlog/internal/erase"
-	"github.com/intentlog/intentlog/internal/explain"
+	"github.com/intentlog/intentlog/internal/ops/jobs"
 	"github.com/intentlog/intentlog/internal/storeadmin"
 	"github.com/intentlog/intentlog/store"
 )
@@ -31,15 +31,15 @@ func deleteCommand(t *tool) *cobra.Command {
 	return cmd
 }
 
-func deleteJobs(ctx context.Context, t *tool, log store.WorkerStore, jobs []string, damaged, yes bool) error {
-	var timelines []*explain.Timeline
-	for _, job := range jobs {
+func deleteJobs(ctx context.Context, t *tool, log store.WorkerStore, names []string, damaged, yes bool) error {
+	var timelines []*jobs.Timeline
+	for _, job := range names {
 		switch timeline, err := findJobToRemove(ctx, log, job); {
-		case errors.Is(err, explain.ErrNoJob):
+		case errors.Is(err, jobs.ErrNoJob):
 			t.printf("%s  The job is not in the log.\n", job)
 		case err != nil:
 			return err
-		case timeline.State() == explain.Damaged && !damaged:
+		case timeline.State() == jobs.Damaged && !damaged:
 			return fmt.Errorf("%w\njob %q is damaged, and its requests may have taken effect: to delete it anyway, add --damaged", timeline.Err, timeline.ID)
 		default:
 			timelines = append(timelines, timeline)
@@ -63,7 +63,7 @@ func deleteJobs(ctx context.Context, t *tool, log store.WorkerStore, jobs []stri
 }
 
 // describeDeletion prints the dry run.
-func describeDeletion(ctx context.Context, t *tool, log store.WorkerStore, timelines []*explain.Timeline) error {
+func describeDeletion(ctx context.Context, t *tool, log store.WorkerStore, timelines []*jobs.Timeline) error {
 	undelivered, err := erase.Undelivered(ctx, log)
 	if err != nil {
 		return err
@@ -72,7 +72,7 @@ func describeDeletion(ctx context.Context, t *tool, log store.WorkerStore, timel
 	for _, timeline := range timelines {
 		var refusal error
 		switch {
-		case timeline.State() == explain.Damaged:
+		case timeline.State() == jobs.Damaged:
 		case timeline.Err != nil:
 			refusal = timeline.Err
 		case undelivered[timeline.ID]:
@@ -89,7 +89,7 @@ func describeDeletion(ctx context.Context, t *tool, log store.WorkerStore, timel
 }
 
 // deleteError adds the next step to the refusal of an open job.
-func deleteError(err error, timeline *explain.Timeline) error {
+func deleteError(err error, timeline *jobs.Timeline) error {
 	switch {
 	case errors.Is(err, engine.ErrTooRecent), !errors.Is(err, store.ErrJobOpen):
 		return err
@@ -101,8 +101,8 @@ func deleteError(err error, timeline *explain.Timeline) error {
 }
 
 // deleteJob deletes a job that has ended, or one that is damaged and so can't end.
-func deleteJob(ctx context.Context, log store.WorkerStore, timeline *explain.Timeline) error {
-	if purger, ok := store.As[store.Purger](log); ok && timeline.State() == explain.Damaged {
+func deleteJob(ctx context.Context, log store.WorkerStore, timeline *jobs.Timeline) error {
+	if purger, ok := store.As[store.Purger](log); ok && timeline.State() == jobs.Damaged {
 		return purger.Purge(ctx, timeline.ID)
 	}
 

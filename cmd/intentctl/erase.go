@@ -15,7 +15,8 @@ import (
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/erase"
-	"github.com/intentlog/intentlog/internal/explain"
+	"github.com/intentlog/intentlog/internal/ops/display"
+	"github.com/intentlog/intentlog/internal/ops/jobs"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/pgstore"
 )
@@ -114,7 +115,7 @@ func matchJobs(ctx context.Context, log store.WorkerStore, name string) ([]strin
 		switch _, err := findJobToRemove(ctx, log, name); {
 		case err == nil:
 			return []string{name}, nil
-		case !errors.Is(err, explain.ErrNoJob):
+		case !errors.Is(err, jobs.ErrNoJob):
 			return nil, err
 		}
 	}
@@ -143,7 +144,7 @@ func eraseOld(ctx context.Context, t *tool, log store.WorkerStore, cutoff time.T
 	}
 	if n := len(report.Refused); n > 0 {
 		t.printf("%s. Once a job has ended, erase it by name, because --older counts from its last event.\n",
-			explain.Count(n, "old job keeps its data", "old jobs keep their data"))
+			display.Count(n, "old job keeps its data", "old jobs keep their data"))
 	}
 	printErased(t, len(report.Erased), yes)
 
@@ -155,22 +156,22 @@ func eraseOld(ctx context.Context, t *tool, log store.WorkerStore, cutoff time.T
 
 // eraseJobs is like [erase.Jobs], and shows its progress.
 func eraseJobs(ctx context.Context, t *tool, log store.WorkerStore, jobs []string, opts erase.Options) (erase.Report, error) {
-	show, done := t.progress("of " + explain.Jobs(len(jobs)))
+	show, done := t.progress("of " + display.Jobs(len(jobs)))
 	defer done()
 
 	opts.Progress = show
 	report, err := erase.Jobs(ctx, log, jobs, opts)
 	if err != nil {
-		err = fmt.Errorf("%w\nthe command didn't get to %s: run it again", err, explain.Jobs(len(report.Unreached)))
+		err = fmt.Errorf("%w\nthe command didn't get to %s: run it again", err, display.Jobs(len(report.Unreached)))
 	}
 	return report, err
 }
 
 // describeErasable prints the jobs that a real run would erase.
-func describeErasable(ctx context.Context, t *tool, log store.WorkerStore, jobs []string) error {
-	for batch := range slices.Chunk(jobs, 200) {
-		timelines := explain.ReadAll(ctx, log, batch...)
-		if err := explain.ReadError(timelines); err != nil {
+func describeErasable(ctx context.Context, t *tool, log store.WorkerStore, erasable []string) error {
+	for batch := range slices.Chunk(erasable, 200) {
+		timelines := jobs.ReadAll(ctx, log, batch...)
+		if err := jobs.ReadError(timelines); err != nil {
 			return err
 		}
 		for _, timeline := range timelines {
@@ -181,18 +182,18 @@ func describeErasable(ctx context.Context, t *tool, log store.WorkerStore, jobs 
 }
 
 // readJob reads a job in order to describe it. If that fails, the timeline's Err is set.
-func readJob(ctx context.Context, log store.WorkerStore, job string) *explain.Timeline {
-	return explain.ReadAll(ctx, log, job)[0]
+func readJob(ctx context.Context, log store.WorkerStore, job string) *jobs.Timeline {
+	return jobs.ReadAll(ctx, log, job)[0]
 }
 
 // printErased prints how many jobs were erased, or would be.
 func printErased(t *tool, n int, yes bool) {
 	if !yes {
-		t.printf("%s would be erased.\n"+dryRun, explain.Jobs(n))
+		t.printf("%s would be erased.\n"+dryRun, display.Jobs(n))
 		return
 	}
 
-	t.printf("%s erased.\n", explain.Count(n, "job was", "jobs were"))
+	t.printf("%s erased.\n", display.Count(n, "job was", "jobs were"))
 	if n > 0 {
 		adviseVacuum(t)
 	}

@@ -7,7 +7,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/intentlog/intentlog/internal/erase"
-	"github.com/intentlog/intentlog/internal/explain"
+	"github.com/intentlog/intentlog/internal/ops/display"
+	"github.com/intentlog/intentlog/internal/ops/jobs"
 	"github.com/intentlog/intentlog/store"
 )
 
@@ -35,7 +36,7 @@ remembers its idempotency keys. To remove only their data, use "intentctl erase"
 				}
 
 				deleted, err := expireAll(ctx, log, time.Duration(older.age))
-				t.printf("%s deleted.\n", explain.Count(deleted, "job was", "jobs were"))
+				t.printf("%s deleted.\n", display.Count(deleted, "job was", "jobs were"))
 				t.warnOfRemainingRows()
 				return err
 			})
@@ -67,7 +68,7 @@ func countOld(ctx context.Context, t *tool, log store.WorkerStore, before time.T
 	}
 
 	var ended, old int
-	err = eachJob(ctx, log, true, func(timeline *explain.Timeline) {
+	err = eachJob(ctx, log, true, func(timeline *jobs.Timeline) {
 		if timeline.Err != nil || timeline.Job.Index().State != store.Ended {
 			return
 		}
@@ -80,7 +81,7 @@ func countOld(ctx context.Context, t *tool, log store.WorkerStore, before time.T
 		return err
 	}
 
-	t.printf("%s of %s would be deleted. The cutoff is %s.\n", explain.Number(old), explain.Count(ended, "ended job", "ended jobs"), formatCutoff(before))
+	t.printf("%s of %s would be deleted. The cutoff is %s.\n", display.Number(old), display.Count(ended, "ended job", "ended jobs"), formatCutoff(before))
 	warnOfRedelivery(t)
 	t.printf(dryRun)
 	return nil

@@ -8,7 +8,12 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/intentlog/intentlog/internal/explain"
+	"github.com/intentlog/intentlog/internal/ops/backlog"
+	"github.com/intentlog/intentlog/internal/ops/display"
+	"github.com/intentlog/intentlog/internal/ops/explain"
+	"github.com/intentlog/intentlog/internal/ops/filters"
+	"github.com/intentlog/intentlog/internal/ops/jobs"
+	"github.com/intentlog/intentlog/internal/ops/rulings"
 	"github.com/intentlog/intentlog/store"
 )
 
@@ -37,7 +42,7 @@ func (f *filter) register(cmd *cobra.Command) {
 	flags.Var(&f.since, "since", sinceUsage)
 	flags.Var(&f.older, "older", "only requests that were recorded before this age or time, which is written as for --since")
 	complete(cmd, "reason", explain.HoldReasons()...)
-	complete(cmd, "failure", explain.FailureWords()...)
+	complete(cmd, "failure", jobs.FailureWords()...)
 }
 
 func (f *filter) setAuto(text string) error {
@@ -64,7 +69,7 @@ func (o *once) Set(s string) error {
 	switch {
 	case *o.text != "":
 		return errors.New("the flag takes one value, so run the command once for each")
-	case o.needsText && explain.Trim(s) == "":
+	case o.needsText && display.Trim(s) == "":
 		return errors.New("the value is empty")
 	}
 	*o.text = s
@@ -78,15 +83,15 @@ func complete(cmd *cobra.Command, flag string, values ...string) {
 
 // query returns the filter as a query, along with an overview of the whole log. Ages count from
 // now. An unknown name is an error, because it would otherwise look like good news: nothing on hold.
-func (f *filter) query(ctx context.Context, log store.WorkerStore, now time.Time) (explain.Query, *explain.Overview, error) {
-	q, err := explain.Query{State: explain.State(f.state), Target: f.target, Reason: f.reason, Failure: f.failure, Auto: f.auto, Job: f.job, Action: f.action}.Clean()
+func (f *filter) query(ctx context.Context, log store.WorkerStore, now time.Time) (backlog.Query, *backlog.Overview, error) {
+	q, err := backlog.Query{State: jobs.State(f.state), Target: f.target, Reason: f.reason, Failure: f.failure, Auto: f.auto, Job: f.job, Action: f.action}.Clean()
 	if err == nil {
-		q.Filter, err = q.Within(explain.Period{Since: string(f.since), Older: string(f.older)}, now)
+		q.Filter, err = q.Within(filters.Period{Since: string(f.since), Older: string(f.older)}, now)
 	}
 	if err != nil {
 		return q, nil, usageError{err}
 	}
-	o, err := explain.ReadOverview(ctx, log)
+	o, err := backlog.ReadOverview(ctx, log)
 	if err != nil {
 		return q, nil, err
 	}
@@ -97,7 +102,7 @@ func (f *filter) query(ctx context.Context, log store.WorkerStore, now time.Time
 
 // nameError makes a misspelled target or action a usage error.
 func nameError(err error) error {
-	if explain.IsMisspelled(err) {
+	if filters.IsMisspelled(err) {
 		return usageError{err}
 	}
 	return err
@@ -106,7 +111,7 @@ func nameError(err error) error {
 // checkExclusive returns an error unless the command has either arguments or a filter.
 func (f *filter) checkExclusive(args []string) error {
 	// A filter of blanks, as from an empty line of a file, must not select everything.
-	hasFilter := f.auto != nil || f.since+f.older != "" || explain.Trim(f.target+f.reason+f.failure+f.job+f.action) != ""
+	hasFilter := f.auto != nil || f.since+f.older != "" || display.Trim(f.target+f.reason+f.failure+f.job+f.action) != ""
 	if hasFilter == (len(args) > 0) {
 		return usageErrorf("either name jobs, or use --target, --reason, --failure, --auto, --job, --action, --since or --older")
 	}
@@ -117,7 +122,7 @@ var errNoHold = errors.New("no held request matches: intentctl list shows what i
 
 // selectMatching selects the requests that matched the filter at the time of the dry run, which is
 // now unless the operator has approved one.
-func (f *filter) selectMatching(ctx context.Context, log store.WorkerStore, r explain.Ruling, approved *approval) (*explain.Selection, error) {
+func (f *filter) selectMatching(ctx context.Context, log store.WorkerStore, r rulings.Ruling, approved *approval) (*rulings.Selection, error) {
 	seen, err := approved.pin(ctx, log)
 	if err != nil {
 		return nil, err
@@ -128,10 +133,10 @@ func (f *filter) selectMatching(ctx context.Context, log store.WorkerStore, r ex
 	}
 
 	// Unlike a verdict on a hold, a cancellation also applies to requests that are only queued.
-	if r.Verdict == explain.Cancel && !q.NeedsHolds() {
-		q.State = explain.AnyState
+	if r.Verdict == jobs.Cancel && !q.NeedsHolds() {
+		q.State = backlog.AnyState
 	}
-	b := explain.Batch{Query: q, Seen: seen}
+	b := rulings.Batch{Query: q, Seen: seen}
 	if approved.count == 0 && r.Verdict != explain.CheckNow { // A check needs no approval.
 		return b.DryRun(ctx, log, r)
 	}

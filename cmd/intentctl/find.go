@@ -9,7 +9,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/intentlog/intentlog/internal/explain"
+	"github.com/intentlog/intentlog/internal/ops/display"
+	"github.com/intentlog/intentlog/internal/ops/jobs"
+	"github.com/intentlog/intentlog/internal/ops/search"
+	"github.com/intentlog/intentlog/internal/ops/table"
 	"github.com/intentlog/intentlog/store"
 )
 
@@ -17,7 +20,7 @@ import (
 type finder struct {
 	*tool
 	exportFlags
-	form                    explain.Form
+	form                    search.Form
 	open, expired, canceled bool
 }
 
@@ -57,7 +60,7 @@ time of the decision, and --since replaces its period.`,
 	flags.BoolVar(&f.canceled, "canceled", false, "short for --state canceled")
 	flags.BoolVar(&f.open, "open", false, "only open jobs, which is faster")
 	cmd.MarkFlagsMutuallyExclusive("state", "expired", "canceled")
-	complete(cmd, "state", explain.States()...)
+	complete(cmd, "state", jobs.States()...)
 	return cmd
 }
 
@@ -65,9 +68,9 @@ func (f *finder) find(ctx context.Context, args []string) error {
 	f.form.Text = strings.Join(args, " ")
 	switch {
 	case f.expired:
-		f.form.State = string(explain.Expired)
+		f.form.State = string(jobs.Expired)
 	case f.canceled:
-		f.form.State = string(explain.Canceled)
+		f.form.State = string(jobs.Canceled)
 	}
 
 	s, err := f.form.Search(time.Now())
@@ -75,7 +78,7 @@ func (f *finder) find(ctx context.Context, args []string) error {
 		return usageError{err}
 	}
 	s.OpenOnly = f.open
-	if s == (explain.Search{}) {
+	if s == (search.Search{}) {
 		return usageErrorf("nothing to search for: add a search term, or a filter such as --target, --since or --decided")
 	}
 	s.Hide = f.hide
@@ -86,16 +89,16 @@ func (f *finder) find(ctx context.Context, args []string) error {
 		case err != nil:
 			return nameError(err)
 		case f.csv || f.json:
-			return explain.Export(f.stdout, f.format(), f.hide, func(fn func(explain.Row) error) error { return s.Each(ctx, log, fn) })
+			return table.Export(f.stdout, f.format(), f.hide, func(fn func(table.Row) error) error { return s.Each(ctx, log, fn) })
 		}
 		return f.print(ctx, log, s)
 	})
 }
 
 // print runs a search and prints its results. If it fails partway, it prints what it has found.
-func (f *finder) print(ctx context.Context, log store.WorkerStore, s explain.Search) error {
+func (f *finder) print(ctx context.Context, log store.WorkerStore, s search.Search) error {
 	show, done := f.progress("jobs searched")
-	found, err := s.Run(ctx, log, maxRows, func(n int, _ []explain.Row) { show(n) })
+	found, err := s.Run(ctx, log, maxRows, func(n int, _ []table.Row) { show(n) })
 	done()
 	if err != nil && (found.Searched == 0 || errors.Is(err, context.Canceled)) {
 		return err
@@ -103,7 +106,7 @@ func (f *finder) print(ctx context.Context, log store.WorkerStore, s explain.Sea
 
 	printRows(f.tool, found.Rows)
 	for _, b := range found.Bulk {
-		f.printf("%s: %s\n", explain.Requests(b.N), b.Decision)
+		f.printf("%s: %s\n", display.Requests(b.N), b.Decision)
 	}
 	f.printf("%s\n", found.Summary())
 	if found.Matches > 0 {

@@ -5,13 +5,15 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/intentlog/intentlog/internal/explain"
 	"github.com/intentlog/intentlog/internal/ids"
+	"github.com/intentlog/intentlog/internal/ops/explain"
+	"github.com/intentlog/intentlog/internal/ops/jobs"
+	"github.com/intentlog/intentlog/internal/ops/rulings"
 	"github.com/intentlog/intentlog/store"
 )
 
 func giveUpCommand(t *tool) *cobra.Command {
-	ruling := explain.Ruling{Verdict: explain.GiveUp}
+	ruling := rulings.Ruling{Verdict: jobs.GiveUp}
 	cmd := &cobra.Command{
 		Use:   "give-up JOB",
 		Args:  cobra.ExactArgs(1),
@@ -36,7 +38,7 @@ To see which jobs are waiting for their code to run, use "intentctl list --state
 	return cmd
 }
 
-func giveUp(ctx context.Context, t *tool, log store.WorkerStore, r explain.Ruling, args []string) error {
+func giveUp(ctx context.Context, t *tool, log store.WorkerStore, r rulings.Ruling, args []string) error {
 	if args[0] == ids.Pauses {
 		return ids.CheckJob(args[0])
 	}
@@ -49,13 +51,13 @@ func giveUp(ctx context.Context, t *tool, log store.WorkerStore, r explain.Rulin
 		return usageErrorf("%q is an action: name its job, %q", id, job.ID)
 	}
 
-	s := &explain.Selection{Ruling: r}
-	if err := addName(t, s, id, explain.Name{Job: job}, true); err != nil {
+	s := &rulings.Selection{Ruling: r}
+	if err := addName(t, s, id, rulings.Name{Job: job}, true); err != nil {
 		return err
 	}
 	if tally := apply(ctx, t, log, s); !tally.Complete() {
 		return printTally(ctx, t, tally)
 	}
-	t.printf("%s: %s\n", id, explain.GivenUp)
+	t.printf("%s: %s\n", id, jobs.GivenUp)
 	return nil
 }

@@ -8,7 +8,12 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/intentlog/intentlog/internal/explain"
+	"github.com/intentlog/intentlog/internal/ops/backlog"
+	"github.com/intentlog/intentlog/internal/ops/display"
+	"github.com/intentlog/intentlog/internal/ops/explain"
+	"github.com/intentlog/intentlog/internal/ops/jobs"
+	"github.com/intentlog/intentlog/internal/ops/payload"
+	"github.com/intentlog/intentlog/internal/ops/table"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
 )
@@ -27,11 +32,11 @@ func (e *exportFlags) register(cmd *cobra.Command) {
 	cmd.MarkFlagsMutuallyExclusive("csv", "json")
 }
 
-func (e *exportFlags) format() explain.Format {
+func (e *exportFlags) format() table.Format {
 	if e.json {
-		return explain.JSON
+		return table.JSON
 	}
-	return explain.CSV
+	return table.CSV
 }
 
 // lister implements the list command.
@@ -52,7 +57,7 @@ func listCommand(t *tool) *cobra.Command {
 target's name before the first / or :, so the targets bank/acme and bank/zenith share a group.
 
 Each row ends with the hold's reason and its failure. The failure is an HTTP status, or one of
-` + strings.Join(explain.FailureWords(), ", ") + `. If a request was sent several times and failed
+` + strings.Join(jobs.FailureWords(), ", ") + `. If a request was sent several times and failed
 in different ways, they are joined, as in 503+timeout.
 
 To support monitoring, the command exits with status 3 if:
@@ -75,7 +80,7 @@ Pending requests, which a service has accepted but not completed, don't affect t
 	cmd.Flags().StringVar(&l.state, "state", "", "held (the default), pending, active (which includes queued requests) or waiting; for jobs that have ended, use intentctl find")
 	cmd.Flags().BoolVar(&l.largest, "largest", false, "show the largest amounts first; slower, because it reads every match")
 	cmd.MarkFlagsMutuallyExclusive("largest", "csv", "json")
-	complete(cmd, "state", explain.OpenStates()...)
+	complete(cmd, "state", backlog.OpenStates()...)
 	return cmd
 }
 
@@ -115,7 +120,7 @@ func (l *lister) list(ctx context.Context, log store.WorkerStore) error {
 	if err == nil && wantsWarnings {
 		warnings, err = o.Warnings(ctx, log, q.Target, l.hide)
 	} else {
-		warnings = explain.LossWarning(ctx, log)
+		warnings = backlog.LossWarning(ctx, log)
 	}
 	for _, warning := range warnings {
 		notes.printf("%s\n", warning)
@@ -130,14 +135,14 @@ func (l *lister) list(ctx context.Context, log store.WorkerStore) error {
 
 // isCounted reports whether an overview counts the holds of a query. It knows nothing about job IDs,
 // actions, ages and failures.
-func isCounted(q explain.Query) bool {
+func isCounted(q backlog.Query) bool {
 	return q.SelectsHolds() && q.Job == "" && q.Until.IsZero() && q.Failure == "" && !q.SelectsActions()
 }
 
 // export prints all rows that match q as CSV or JSON, and returns their number.
-func (l *lister) export(ctx context.Context, log store.WorkerStore, q explain.Query) (matches int, err error) {
-	err = explain.Export(l.stdout, l.format(), l.hide, func(write func(explain.Row) error) error {
-		return q.Each(ctx, log, func(row explain.Row) error {
+func (l *lister) export(ctx context.Context, log store.WorkerStore, q backlog.Query) (matches int, err error) {
+	err = table.Export(l.stdout, l.format(), l.hide, func(write func(table.Row) error) error {
+		return q.Each(ctx, log, func(row table.Row) error {
 			matches++
 			return write(row)
 		})
@@ -146,7 +151,7 @@ func (l *lister) export(ctx context.Context, log store.WorkerStore, q explain.Qu
 }
 
 // printGroups prints the holds by service and reason, followed by their totals.
-func (l *lister) printGroups(ctx context.Context, log store.WorkerStore, o *explain.Overview, q explain.Query) error {
+func (l *lister) printGroups(ctx context.Context, log store.WorkerStore, o *backlog.Overview, q backlog.Query) error {
 	groups := o.Groups(q)
 	total := o.Jobs(q)
 
@@ -157,7 +162,7 @@ func (l *lister) printGroups(ctx context.Context, log store.WorkerStore, o *expl
 
 	for _, g := range groups {
 		name := strings.TrimSuffix(g.Name()+", "+g.Targets(), ", ")
-		l.printf("%s (%s): %s, the oldest for %s\n", name, g.Reason, explain.Jobs(g.Jobs), explain.Age(time.Since(g.Oldest)))
+		l.printf("%s (%s): %s, the oldest for %s\n", name, g.Reason, display.Jobs(g.Jobs), display.Age(time.Since(g.Oldest)))
 		l.printf("  %s %s\n", g.Title(), g.Next())
 
 		first, err := g.First(ctx, log, q, rows)
@@ -185,7 +190,7 @@ func (l *lister) printGroups(ctx context.Context, log store.WorkerStore, o *expl
 }
 
 // printTotals counts the jobs whose most urgent hold matches q, and those outside it.
-func (l *lister) printTotals(o *explain.Overview, q explain.Query) {
+func (l *lister) printTotals(o *backlog.Overview, q backlog.Query) {
 	total := o.Jobs(q)
 	auto := 0
 	if q.Auto == nil || *q.Auto {
@@ -193,15 +198,15 @@ func (l *lister) printTotals(o *explain.Overview, q explain.Query) {
 		auto = o.Jobs(q)
 	}
 
-	manual := explain.Count(total-auto, "job needs", "jobs need")
-	l.printf("%s a decision, %s may resolve automatically. %s\n", manual, explain.Number(auto), o.Unheld(q.Target))
-	if others := o.Jobs(explain.Query{}) - total; others > 0 {
-		l.printf("%s on hold outside this filter.\n", explain.Count(others, "job is", "jobs are"))
+	manual := display.Count(total-auto, "job needs", "jobs need")
+	l.printf("%s a decision, %s may resolve automatically. %s\n", manual, display.Number(auto), o.Unheld(q.Target))
+	if others := o.Jobs(backlog.Query{}) - total; others > 0 {
+		l.printf("%s on hold outside this filter.\n", display.Count(others, "job is", "jobs are"))
 	}
 }
 
 // printTable prints the first rows that match q, and returns the number of matches.
-func (l *lister) printTable(ctx context.Context, log store.WorkerStore, o *explain.Overview, q explain.Query) (int, error) {
+func (l *lister) printTable(ctx context.Context, log store.WorkerStore, o *backlog.Overview, q backlog.Query) (int, error) {
 	show, done := l.progress("jobs read")
 	listing, err := q.List(ctx, log, o, maxRows, l.largest, show)
 	done()
@@ -210,7 +215,7 @@ func (l *lister) printTable(ctx context.Context, log store.WorkerStore, o *expla
 	}
 
 	if listing.Matches == 0 {
-		l.printf("No request matches. In the whole log, %s on hold.\n", explain.Count(o.Jobs(explain.Query{}), "job is", "jobs are"))
+		l.printf("No request matches. In the whole log, %s on hold.\n", display.Count(o.Jobs(backlog.Query{}), "job is", "jobs are"))
 		printMix(l.tool, listing.Mix)
 		return 0, nil
 	}
@@ -221,9 +226,9 @@ func (l *lister) printTable(ctx context.Context, log store.WorkerStore, o *expla
 }
 
 // printMixOf points out if the holds in a table have different failures.
-func (l *lister) printMixOf(rows []explain.Row) {
-	if mix := explain.MixOf(rows); mix.IsMixed() {
-		l.printf("  The %s shown failed in different ways:\n", explain.Requests(len(rows)))
+func (l *lister) printMixOf(rows []table.Row) {
+	if mix := table.MixOf(rows); mix.IsMixed() {
+		l.printf("  The %s shown failed in different ways:\n", display.Requests(len(rows)))
 		printMix(l.tool, mix)
 	}
 }
@@ -234,7 +239,7 @@ func printMix(t *tool, mix explain.Mix) {
 	defer w.Flush()
 
 	for _, share := range mix.Shares() {
-		printf(w, "    --failure %s\t%s, such as %s\n", share.Failure, explain.Number(share.Holds), share.Example)
+		printf(w, "    --failure %s\t%s, such as %s\n", share.Failure, display.Number(share.Holds), share.Example)
 	}
 }
 
@@ -245,7 +250,7 @@ func (l *lister) printRest(shown, matches int, unit, flags string) {
 		return
 	}
 
-	l.printf("  Showing %s of %s %s. ", shown, explain.Number(matches), unit)
+	l.printf("  Showing %s of %s %s. ", shown, display.Number(matches), unit)
 	if flags != "" {
 		l.printf("To see more, use %s. ", flags)
 	}
@@ -253,7 +258,7 @@ func (l *lister) printRest(shown, matches int, unit, flags string) {
 }
 
 // flagsOf returns the flags that select the target and the reason of q.
-func flagsOf(q explain.Query) string {
+func flagsOf(q backlog.Query) string {
 	if q.Target == "" {
 		return "--reason " + q.Reason
 	}
@@ -261,7 +266,7 @@ func flagsOf(q explain.Query) string {
 }
 
 // printRows prints a table of actions.
-func printRows(t *tool, rows []explain.Row) {
+func printRows(t *tool, rows []table.Row) {
 	w := tabwriter.NewWriter(t.stdout, 0, 4, 2, ' ', 0)
 	defer w.Flush()
 
@@ -280,10 +285,10 @@ func printRows(t *tool, rows []explain.Row) {
 		printf(w, "\n")
 
 		if len(row.Found) > 0 {
-			printf(w, "  \t%s\n", explain.JoinFields(row.Found))
+			printf(w, "  \t%s\n", payload.JoinFields(row.Found))
 		}
 		if len(row.Schedule) > 0 {
-			printf(w, "  \t%s\n", explain.JoinFields(row.Schedule))
+			printf(w, "  \t%s\n", payload.JoinFields(row.Schedule))
 		}
 		if row.Decided != "" {
 			printf(w, "  \t%s\n", row.Decided)

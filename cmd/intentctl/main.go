@@ -27,7 +27,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/intentlog/intentlog/internal/explain"
+	"github.com/intentlog/intentlog/internal/ops/backlog"
+	"github.com/intentlog/intentlog/internal/ops/display"
 	"github.com/intentlog/intentlog/store"
 )
 
@@ -90,7 +91,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) exitStatu
 func printf(w io.Writer, format string, args ...any) {
 	escaped := make([]any, len(args))
 	for i, arg := range args {
-		escaped[i] = explain.Plain(fmt.Sprint(arg))
+		escaped[i] = display.Plain(fmt.Sprint(arg))
 	}
 	fmt.Fprintf(w, format, escaped...)
 }
@@ -155,7 +156,7 @@ func (t *tool) run(fn func(ctx context.Context, args []string) error) func(*cobr
 	return func(cmd *cobra.Command, args []string) error {
 		var trimmed []string
 		for _, arg := range args {
-			if arg := explain.Trim(arg); arg != "" {
+			if arg := display.Trim(arg); arg != "" {
 				trimmed = append(trimmed, arg)
 			}
 		}
@@ -175,7 +176,7 @@ func (t *tool) withLog(ctx context.Context, mode access, fn func(store.WorkerSto
 		return err
 	}
 
-	if loss := explain.RecordedLoss(ctx, log); loss != nil && mode != runWorker {
+	if loss := backlog.RecordedLoss(ctx, log); loss != nil && mode != runWorker {
 		printf(t.stderr, "intentctl: warning: %s\n", t.log.redact(loss.Error()))
 	}
 	return errors.Join(fn(log), log.Close())
@@ -197,7 +198,7 @@ func (t *tool) progress(what string) (show func(int), done func()) {
 	}
 
 	const clearLine = "\r\x1b[K"
-	show = func(n int) { fmt.Fprint(t.stderr, clearLine, explain.Number(n), " ", what) }
+	show = func(n int) { fmt.Fprint(t.stderr, clearLine, display.Number(n), " ", what) }
 	done = func() { fmt.Fprint(t.stderr, clearLine) }
 	return show, done
 }

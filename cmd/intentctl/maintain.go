@@ -5,7 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/intentlog/intentlog/internal/explain"
+	"github.com/intentlog/intentlog/internal/ops/jobs"
 	"github.com/intentlog/intentlog/store"
 )
 
@@ -17,11 +17,11 @@ func registerYes(cmd *cobra.Command, yes *bool) {
 }
 
 // eachJob calls fn for every open job, or for every job if all is true.
-func eachJob(ctx context.Context, log store.WorkerStore, all bool, fn func(*explain.Timeline)) error {
-	beats := explain.ReadHeartbeats(ctx, log)
+func eachJob(ctx context.Context, log store.WorkerStore, all bool, fn func(*jobs.Timeline)) error {
+	beats := jobs.ReadHeartbeats(ctx, log)
 	return log.Scan(ctx, all, func(h store.History) error {
 		timeline := beats.Timeline(h)
-		if timeline.State() == explain.Unread {
+		if timeline.State() == jobs.Unread {
 			return timeline.Err
 		}
 		if !timeline.IsPauses() {

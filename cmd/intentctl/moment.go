@@ -5,10 +5,10 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/intentlog/intentlog/internal/explain"
+	"github.com/intentlog/intentlog/internal/ops/filters"
 )
 
-// moment is a flag for one end of an [explain.Period]. It stays text, because an age counts from the
+// moment is a flag for one end of an [filters.Period]. It stays text, because an age counts from the
 // dry run.
 type moment string
 
@@ -17,7 +17,7 @@ func (m *moment) Type() string { return "age|time" }
 func (m *moment) String() string { return string(*m) }
 
 func (m *moment) Set(s string) error {
-	if !explain.IsMoment(s) { // Nor is an empty text, so that an unset variable can't widen a selection.
+	if !filters.IsMoment(s) { // Nor is an empty text, so that an unset variable can't widen a selection.
 		return errors.New(`use a value such as 2h or 3d, or a time in UTC, such as "2026-12-28 14:05"`)
 	}
 	*m = moment(s)

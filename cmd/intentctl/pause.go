@@ -9,13 +9,17 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/intentlog/intentlog/internal/engine"
-	"github.com/intentlog/intentlog/internal/explain"
 	"github.com/intentlog/intentlog/internal/ids"
+	"github.com/intentlog/intentlog/internal/ops/backlog"
+	"github.com/intentlog/intentlog/internal/ops/display"
+	"github.com/intentlog/intentlog/internal/ops/filters"
+	"github.com/intentlog/intentlog/internal/ops/jobs"
+	"github.com/intentlog/intentlog/internal/ops/rulings"
 	"github.com/intentlog/intentlog/store"
 )
 
 func pauseCommand(t *tool) *cobra.Command {
-	signature := explain.Ruling{Verdict: explain.Cancel} // Its reason has the same limits.
+	signature := rulings.Ruling{Verdict: jobs.Cancel} // Its reason has the same limits.
 	var until string
 	cmd := &cobra.Command{
 		Use:   "pause TARGET",
@@ -55,7 +59,7 @@ the program must repeat that call after the pause.
 }
 
 func resumeCommand(t *tool) *cobra.Command {
-	var signature explain.Ruling
+	var signature rulings.Ruling
 	cmd := &cobra.Command{
 		Use:   "resume TARGET",
 		Args:  oneTarget,
@@ -92,12 +96,12 @@ func checkPattern(pattern string) error {
 	return nil
 }
 
-func pause(ctx context.Context, t *tool, log store.WorkerStore, target string, signature explain.Ruling, until string) error {
+func pause(ctx context.Context, t *tool, log store.WorkerStore, target string, signature rulings.Ruling, until string) error {
 	before, now, err := engine.ViewPauses(ctx, log)
 	if err != nil {
 		return err
 	}
-	end, err := explain.ParseEnd(until, now)
+	end, err := filters.ParseEnd(until, now)
 	if err != nil {
 		return usageErrorf("--until: %w", err)
 	}
@@ -110,11 +114,11 @@ func pause(ctx context.Context, t *tool, log store.WorkerStore, target string, s
 	case !old.MayShorten(signature.By):
 		t.printf("The target was already paused by somebody else, so the later end applies.\n")
 	case !old.End.Equal(end):
-		t.printf("This replaces an earlier pause: %s\n", explain.Plain(old.String()))
+		t.printf("This replaces an earlier pause: %s\n", display.Plain(old.String()))
 	}
 
 	// The pause holds, so nothing below may look like a failure.
-	o, err := explain.ReadOverview(ctx, log)
+	o, err := backlog.ReadOverview(ctx, log)
 	var warning string
 	if err == nil {
 		printPauses(t, o.Pauses(target))
@@ -129,14 +133,14 @@ func pause(ctx context.Context, t *tool, log store.WorkerStore, target string, s
 	return nil
 }
 
-func resume(ctx context.Context, t *tool, log store.WorkerStore, target string, signature explain.Ruling) error {
+func resume(ctx context.Context, t *tool, log store.WorkerStore, target string, signature rulings.Ruling) error {
 	before, now, err := engine.ViewPauses(ctx, log)
 	if err != nil {
 		return err
 	}
 
-	release := explain.CountRelease(ctx, log, before.At(now), target)
-	ended, err := engine.New(log, engine.Options{}).Resume(ctx, target, explain.Trim(signature.By), explain.Trim(signature.Why))
+	release := backlog.CountRelease(ctx, log, before.At(now), target)
+	ended, err := engine.New(log, engine.Options{}).Resume(ctx, target, display.Trim(signature.By), display.Trim(signature.Why))
 	if ended != nil {
 		t.printf("%s\n", release.Text(ended))
 	}
@@ -147,7 +151,7 @@ func resume(ctx context.Context, t *tool, log store.WorkerStore, target string, 
 		t.printf("There is no pause of %s, so nothing was changed.\n", target)
 	}
 
-	o, err := explain.ReadOverview(ctx, log)
+	o, err := backlog.ReadOverview(ctx, log)
 	if err == nil {
 		printPauses(t, o.Pauses(""))
 	}
@@ -155,7 +159,7 @@ func resume(ctx context.Context, t *tool, log store.WorkerStore, target string, 
 }
 
 // printPauses describes each pause, and says how to end it.
-func printPauses(t *tool, pauses []explain.Pause) {
+func printPauses(t *tool, pauses []backlog.Pause) {
 	for _, p := range pauses {
 		target := p.Target
 		if strings.Contains(target, "*") {

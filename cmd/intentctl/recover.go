@@ -6,7 +6,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/intentlog/intentlog/internal/explain"
+	"github.com/intentlog/intentlog/internal/ops/display"
+	"github.com/intentlog/intentlog/internal/ops/explain"
+	"github.com/intentlog/intentlog/internal/ops/jobs"
+	"github.com/intentlog/intentlog/internal/ops/rulings"
 	"github.com/intentlog/intentlog/store"
 )
 
@@ -35,12 +38,12 @@ with intentctl retry --failure 401.`,
 				if err != nil {
 					return err
 				}
-				if !explain.HasSchedule(log) {
+				if !jobs.HasSchedule(log) {
 					return errors.New("no check was requested\n" + explain.CheckElsewhere)
 				}
 				if !yes {
 					t.printLines(s.Preview())
-					t.printf("A worker would check %s, and retry where that is safe.\n"+dryRun, explain.Requests(s.Ready()))
+					t.printf("A worker would check %s, and retry where that is safe.\n"+dryRun, display.Requests(s.Ready()))
 					return nil
 				}
 				return printTally(ctx, t, s.MakeDue(ctx, log, func(int) {}))
@@ -52,12 +55,12 @@ with intentctl retry --failure 401.`,
 	return cmd
 }
 
-func selectChecks(ctx context.Context, t *tool, log store.WorkerStore, f *filter, args []string) (*explain.Selection, error) {
+func selectChecks(ctx context.Context, t *tool, log store.WorkerStore, f *filter, args []string) (*rulings.Selection, error) {
 	if err := f.checkExclusive(args); err != nil {
 		return nil, err
 	}
 
-	check := explain.Ruling{Verdict: explain.CheckNow}
+	check := rulings.Ruling{Verdict: explain.CheckNow}
 	if len(args) > 0 {
 		return selectNamed(ctx, t, log, check, args)
 	}

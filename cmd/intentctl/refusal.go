@@ -7,19 +7,20 @@ import (
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/internal/decide"
-	"github.com/intentlog/intentlog/internal/explain"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/ids"
+	"github.com/intentlog/intentlog/internal/ops/explain"
+	"github.com/intentlog/intentlog/internal/ops/jobs"
 	"github.com/intentlog/intentlog/store"
 )
 
 // nextStep says what keeps a job open, and names the command that deals with it. It returns an
 // empty string if the job has ended.
-func nextStep(t *explain.Timeline) string {
+func nextStep(t *jobs.Timeline) string {
 	switch t.State() {
-	case explain.Damaged:
+	case jobs.Damaged:
 		return fmt.Sprintf("job %q is damaged; check what the services did, then remove it with intentctl delete %s --damaged", t.ID, t.ID)
-	case explain.Newer:
+	case jobs.Newer:
 		return fmt.Sprintf("job %q was written by a newer version of intentlog; upgrade intentctl to work with it", t.ID)
 	}
 
@@ -27,17 +28,17 @@ func nextStep(t *explain.Timeline) string {
 	switch {
 	case t.IsPauses() && t.Job.Index().State != store.Ended:
 		return "the log keeps its pauses in this job; end them with intentctl resume, which also closes the job if they have run out"
-	case a.CancelVerdict() == explain.Cancel && a.Status == history.Held && a.Hold.LeftSandbox:
+	case a.CancelVerdict() == jobs.Cancel && a.Status == history.Held && a.Hold.LeftSandbox:
 		return fmt.Sprintf("action %q was saved for a sandbox; use intentctl cancel %s or, to send it to the current host, intentctl retry %s", a.ID, a.ID, a.HoldID)
-	case a.CancelVerdict() == explain.Cancel:
+	case a.CancelVerdict() == jobs.Cancel:
 		return fmt.Sprintf("action %q hasn't reached its service; wait for it to be sent, or use intentctl cancel %s", a.ID, a.ID)
-	case t.State() == explain.OnHold:
+	case t.State() == jobs.OnHold:
 		commands := "intentctl confirm " + a.HoldID
 		if explain.CaseOf(a, false).Allows(history.Reject) {
 			commands += " or intentctl reject " + a.HoldID
 		}
 		return fmt.Sprintf("action %q is on hold; check with the service, then use %s", a.ID, commands)
-	case t.State() == explain.Pending:
+	case t.State() == jobs.Pending:
 		return fmt.Sprintf("action %q is pending; wait for its result, or record it with intentctl report succeeded|failed %s", a.ID, a.ID)
 	case t.Job.Open() != nil:
 		return fmt.Sprintf("action %q is in progress; make sure that a worker or a recovery loop is running, and follow it with intentctl trace %s", a.ID, t.ID)
@@ -48,7 +49,7 @@ func nextStep(t *explain.Timeline) string {
 }
 
 // withNextStep adds the job's [nextStep], if there is one, to an error.
-func withNextStep(err error, t *explain.Timeline) error {
+func withNextStep(err error, t *jobs.Timeline) error {
 	if next := nextStep(t); next != "" {
 		return fmt.Errorf("%w\n%s", err, next)
 	}
@@ -56,9 +57,9 @@ func withNextStep(err error, t *explain.Timeline) error {
 }
 
 // tooLateError returns the error for an action that a cancellation couldn't end.
-func tooLateError(t *explain.Timeline, a *history.Action) error {
+func tooLateError(t *jobs.Timeline, a *history.Action) error {
 	cause := intentlog.ErrTooLate
-	if explain.IsStopped(a) {
+	if jobs.IsStopped(a) {
 		cause = decide.ErrStopped
 	}
 
@@ -69,14 +70,14 @@ func tooLateError(t *explain.Timeline, a *history.Action) error {
 	return withNextStep(err, t)
 }
 
-// findJob is like [explain.Find], but says how to search if the job isn't found.
-func findJob(ctx context.Context, log store.WorkerStore, id string) (*explain.Timeline, error) {
-	t, err := explain.Find(ctx, log, id)
+// findJob is like [jobs.Find], but says how to search if the job isn't found.
+func findJob(ctx context.Context, log store.WorkerStore, id string) (*jobs.Timeline, error) {
+	t, err := jobs.Find(ctx, log, id)
 	return t, withSearchAdvice(err)
 }
 
 func withSearchAdvice(err error) error {
-	if errors.Is(err, explain.ErrNoJob) {
+	if errors.Is(err, jobs.ErrNoJob) {
 		return fmt.Errorf("%w: to search for part of an ID, use intentctl find", err)
 	}
 	return err
@@ -84,7 +85,7 @@ func withSearchAdvice(err error) error {
 
 // findAction reads the job of the arguments JOB [ACTION], of which JOB may also be an action ID. It
 // returns the ID of the action that they name, or else that of the job.
-func findAction(ctx context.Context, log store.WorkerStore, args []string) (t *explain.Timeline, id string, err error) {
+func findAction(ctx context.Context, log store.WorkerStore, args []string) (t *jobs.Timeline, id string, err error) {
 	t, err = findJob(ctx, log, args[0])
 	switch {
 	case err != nil:
@@ -107,9 +108,9 @@ func findAction(ctx context.Context, log store.WorkerStore, args []string) (t *e
 // printAction prints the current state of an action.
 func printAction(ctx context.Context, t *tool, log store.WorkerStore, id string) error {
 	job, _ := ids.Split(id)
-	timeline, err := explain.Find(ctx, log, job)
+	timeline, err := jobs.Find(ctx, log, job)
 	if err == nil && timeline.Job.Action(id) != nil {
-		t.printf("%s: %s\n", id, explain.StateOf(timeline.Job.Action(id)))
+		t.printf("%s: %s\n", id, jobs.StateOf(timeline.Job.Action(id)))
 	}
 	return err
 }

@@ -5,18 +5,19 @@ import (
 	"context"
 	"time"
 
-	"github.com/intentlog/intentlog/internal/explain"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/ids"
+	"github.com/intentlog/intentlog/internal/ops/display"
+	"github.com/intentlog/intentlog/internal/ops/jobs"
 	"github.com/intentlog/intentlog/store"
 )
 
 // This file contains what delete, expire and erase share.
 
-// findJobToRemove reads a job by its own ID, or returns [explain.ErrNoJob]. A name that can't be an
+// findJobToRemove reads a job by its own ID, or returns [jobs.ErrNoJob]. A name that can't be an
 // ID is a usage error, because "not in the log" would suggest that the data is gone.
-func findJobToRemove(ctx context.Context, log store.WorkerStore, job string) (*explain.Timeline, error) {
-	timeline, err := explain.Find(ctx, log, job)
+func findJobToRemove(ctx context.Context, log store.WorkerStore, job string) (*jobs.Timeline, error) {
+	timeline, err := jobs.Find(ctx, log, job)
 	switch {
 	case err == nil && timeline.Job.Action(job) != nil:
 		return nil, usageErrorf("%q is an action: name its job, %q, to include all its actions", job, timeline.ID)
@@ -30,8 +31,8 @@ func findJobToRemove(ctx context.Context, log store.WorkerStore, job string) (*e
 
 // describeRemoval prints a job's state, and what to do about refusal, unless that is nil.
 // participle is "deleted" or "erased".
-func describeRemoval(t *tool, timeline *explain.Timeline, participle string, refusal error) {
-	t.printf("%s  %s, %s", timeline.ID, timeline.State(), explain.Count(len(timeline.Records), "event", "events"))
+func describeRemoval(t *tool, timeline *jobs.Timeline, participle string, refusal error) {
+	t.printf("%s  %s, %s", timeline.ID, timeline.State(), display.Count(len(timeline.Records), "event", "events"))
 	if timeline.Err == nil {
 		t.printf(", the last at %s", formatCutoff(time.UnixMilli(timeline.Job.LastMS)))
 	}

@@ -12,9 +12,9 @@ import (
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/internal/decide"
 	"github.com/intentlog/intentlog/internal/engine"
-	"github.com/intentlog/intentlog/internal/explain"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/ids"
+	"github.com/intentlog/intentlog/internal/ops/display"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
 )
@@ -34,9 +34,9 @@ doesn't have to be on hold. If the job has several actions, name one. This can't
   pending    the service accepted it and will report the result later; it won't be sent again`,
 		Example: "  intentctl report succeeded invoice-20817 --by ada --reference po_1\n" + `  intentctl report failed invoice-20817 payout --by ada --message "account closed"`,
 		RunE: t.run(func(ctx context.Context, args []string) error {
-			by = explain.Trim(by)
-			reference = explain.Trim(reference)
-			message = strings.Join(strings.Fields(explain.Trim(message)), " ") // The log would store a line break as "?".
+			by = display.Trim(by)
+			reference = display.Trim(reference)
+			message = strings.Join(strings.Fields(display.Trim(message)), " ") // The log would store a line break as "?".
 			result := strings.ToLower(args[0])
 			failure := decide.Mark(errors.New(cmp.Or(message, "failed")), receipt.ErrRejected)
 			outcome, known := map[string]error{"succeeded": nil, "failed": failure, "pending": receipt.ErrPending}[result]

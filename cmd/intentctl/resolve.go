@@ -10,8 +10,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/intentlog/intentlog/internal/explain"
 	"github.com/intentlog/intentlog/internal/history"
+	"github.com/intentlog/intentlog/internal/ops/explain"
+	"github.com/intentlog/intentlog/internal/ops/rulings"
 	"github.com/intentlog/intentlog/store"
 )
 
@@ -20,7 +21,7 @@ type resolver struct {
 	*tool
 	filter
 	approval
-	ruling explain.Ruling
+	ruling rulings.Ruling
 }
 
 func resolveCommands(t *tool) (commands []*cobra.Command) {
@@ -31,7 +32,7 @@ func resolveCommands(t *tool) (commands []*cobra.Command) {
 		{history.Retry, "Record that held requests didn't take effect, and send them again", "A worker sends each request once more. If the service doesn't detect duplicates, the request may take effect twice.\n" +
 			"A request that \"intentctl cancel\" has stopped is sent only if you name its hold by ID, or use --reason canceled."},
 	} {
-		r := &resolver{tool: t, ruling: explain.Ruling{Verdict: d.decision}}
+		r := &resolver{tool: t, ruling: rulings.Ruling{Verdict: d.decision}}
 		cmd := &cobra.Command{
 			Use:   d.decision + " [HOLD|JOB...]",
 			Short: d.short,
@@ -88,7 +89,7 @@ func (r *resolver) resolve(ctx context.Context, log store.WorkerStore, args []st
 		}
 	}
 
-	var s *explain.Selection
+	var s *rulings.Selection
 	if len(args) > 0 {
 		s, err = selectNamed(ctx, r.tool, log, r.ruling, args)
 	} else {
@@ -116,7 +117,7 @@ func (r *resolver) resolve(ctx context.Context, log store.WorkerStore, args []st
 
 // checkCount returns an error unless the selection has what the operator has approved, or a dry run
 // has anything to approve.
-func (r *resolver) checkCount(ctx context.Context, log store.WorkerStore, s *explain.Selection) error {
+func (r *resolver) checkCount(ctx context.Context, log store.WorkerStore, s *rulings.Selection) error {
 	switch {
 	case r.count > 0:
 		return r.approve(ctx, log, s)
@@ -128,7 +129,7 @@ func (r *resolver) checkCount(ctx context.Context, log store.WorkerStore, s *exp
 	return nil
 }
 
-func (r *resolver) printWarnings(s *explain.Selection) {
+func (r *resolver) printWarnings(s *rulings.Selection) {
 	if meaning := s.Meaning(); meaning != "" {
 		r.printf("%s\n", meaning)
 	}

@@ -9,7 +9,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/intentlog/intentlog/internal/engine"
-	"github.com/intentlog/intentlog/internal/explain"
+	"github.com/intentlog/intentlog/internal/ops/backlog"
+	"github.com/intentlog/intentlog/internal/ops/display"
+	"github.com/intentlog/intentlog/internal/ops/jobs"
 	"github.com/intentlog/intentlog/internal/storeadmin"
 	"github.com/intentlog/intentlog/store"
 )
@@ -56,15 +58,15 @@ func holdRestored(ctx context.Context, t *tool, log store.WorkerStore, yes bool)
 	scan := log.Scan
 	if !yes { // On Fluss, Scan appends to every bucket.
 		scan = func(ctx context.Context, all bool, fn func(store.History) error) error {
-			return explain.ViewEach(ctx, log, all, fn)
+			return jobs.ViewEach(ctx, log, all, fn)
 		}
 	}
 
-	var jobs, unfinished []string
+	var toHold, unfinished []string
 	var unreadable []error
 	var requests int
 	err := scan(ctx, false, func(h store.History) error {
-		timeline := explain.NewTimeline(h)
+		timeline := jobs.NewTimeline(h)
 
 		// A job that can't be read here can't be held, and a newer worker might still send its
 		// requests.
@@ -72,7 +74,7 @@ func holdRestored(ctx context.Context, t *tool, log store.WorkerStore, yes bool)
 			unreadable = append(unreadable, withNextStep(timeline.Err, timeline))
 		}
 		if n := len(timeline.Job.ToHoldAfterRestore()); n > 0 {
-			jobs = append(jobs, timeline.ID)
+			toHold = append(toHold, timeline.ID)
 			requests += n
 		}
 		if timeline.Job.Program && !timeline.Job.Finished {
@@ -89,28 +91,28 @@ func holdRestored(ctx context.Context, t *tool, log store.WorkerStore, yes bool)
 	if len(unfinished) > 0 {
 		slices.Sort(unfinished)
 		t.printf("%s may have sent requests that the log has lost. Check with the services, and use intentctl give-up on each that has:\n",
-			explain.Count(len(unfinished), "unfinished job", "unfinished jobs"))
+			display.Count(len(unfinished), "unfinished job", "unfinished jobs"))
 		for _, job := range unfinished {
 			t.printf("  %s\n", job)
 		}
 	}
 
-	for _, line := range explain.MissingJobs(ctx, log) {
+	for _, line := range backlog.MissingJobs(ctx, log) {
 		t.printf("%s\n", t.log.redact(line))
 	}
 	if err := printRestoredPauses(ctx, t, log); err != nil {
 		return err
 	}
 	if !yes {
-		t.printf("%s would be put on hold.\n"+dryRun, explain.Requests(requests))
+		t.printf("%s would be put on hold.\n"+dryRun, display.Requests(requests))
 		return nil
 	}
 
 	e := engine.New(log, engine.Options{})
-	show, done := t.progress("of " + explain.Count(len(jobs), "job", "jobs"))
-	for i := 0; i < len(jobs) && err == nil; i++ {
+	show, done := t.progress("of " + display.Count(len(toHold), "job", "jobs"))
+	for i := 0; i < len(toHold) && err == nil; i++ {
 		show(i)
-		err = e.HoldRestored(ctx, jobs[i])
+		err = e.HoldRestored(ctx, toHold[i])
 	}
 	done()
 	if err != nil {
@@ -123,18 +125,18 @@ func holdRestored(ctx context.Context, t *tool, log store.WorkerStore, yes bool)
 			return err
 		}
 	}
-	t.printf("%s put on hold. To see all holds: intentctl list\n", explain.Count(requests, "request was", "requests were"))
+	t.printf("%s put on hold. To see all holds: intentctl list\n", display.Count(requests, "request was", "requests were"))
 	return nil
 }
 
 // printRestoredPauses prints the pauses that the log has now, which may not be those that it had.
 func printRestoredPauses(ctx context.Context, t *tool, log store.WorkerStore) error {
-	o, err := explain.ReadOverview(ctx, log)
+	o, err := backlog.ReadOverview(ctx, log)
 	if err != nil {
 		return err
 	}
 
 	printPauses(t, o.Pauses(""))
-	t.printf("The log has %s. A later pause, resume or cancellation is lost, so repeat it before you start a worker.\n", explain.Count(len(o.Pauses("")), "pause", "pauses"))
+	t.printf("The log has %s. A later pause, resume or cancellation is lost, so repeat it before you start a worker.\n", display.Count(len(o.Pauses("")), "pause", "pauses"))
 	return nil
 }

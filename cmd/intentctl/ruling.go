@@ -9,8 +9,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/intentlog/intentlog/internal/explain"
 	"github.com/intentlog/intentlog/internal/history"
+	"github.com/intentlog/intentlog/internal/ops/display"
+	"github.com/intentlog/intentlog/internal/ops/explain"
+	"github.com/intentlog/intentlog/internal/ops/jobs"
+	"github.com/intentlog/intentlog/internal/ops/rulings"
 	"github.com/intentlog/intentlog/store"
 )
 
@@ -20,13 +23,13 @@ import (
 const byUsage = "your name, to record in the log"
 
 // registerSignature adds the flags of cancel and give-up.
-func registerSignature(cmd *cobra.Command, r *explain.Ruling) {
+func registerSignature(cmd *cobra.Command, r *rulings.Ruling) {
 	cmd.Flags().StringVar(&r.By, "by", "", byUsage)
 	cmd.Flags().StringVar(&r.Why, "why", "", "your reason, to record in the log")
 }
 
-// cleanRuling is like [explain.Ruling.Clean], but its error names the flag.
-func cleanRuling(r explain.Ruling) (explain.Ruling, error) {
+// cleanRuling is like [rulings.Ruling.Clean], but its error names the flag.
+func cleanRuling(r rulings.Ruling) (rulings.Ruling, error) {
 	if r.By == "" || r.Why == "" {
 		return r, usageErrorf(`a decision needs a name and a reason: add --by ada --why "on the statement"`)
 	}
@@ -40,10 +43,10 @@ func cleanRuling(r explain.Ruling) (explain.Ruling, error) {
 
 // selectNamed selects what the job, action or hold IDs stand for. It fails if the ruling can't land
 // on one of them, so that nothing is applied halfway. Only a contradiction among several is left out.
-func selectNamed(ctx context.Context, t *tool, log store.WorkerStore, r explain.Ruling, args []string) (*explain.Selection, error) {
-	s := &explain.Selection{Ruling: r, IsBulk: len(args) > 1}
+func selectNamed(ctx context.Context, t *tool, log store.WorkerStore, r rulings.Ruling, args []string) (*rulings.Selection, error) {
+	s := &rulings.Selection{Ruling: r, IsBulk: len(args) > 1}
 	for batch := range slices.Chunk(args, 200) {
-		names, err := explain.ReadNames(ctx, log, batch...)
+		names, err := rulings.ReadNames(ctx, log, batch...)
 		if err != nil {
 			return nil, withSearchAdvice(err)
 		}
@@ -65,7 +68,7 @@ func selectNamed(ctx context.Context, t *tool, log store.WorkerStore, r explain.
 var errDecidedBefore = errors.New("already has a saved decision")
 
 // addName adds one name to a selection. If verbose is true, it prints a decision that is already saved.
-func addName(t *tool, s *explain.Selection, arg string, name explain.Name, verbose bool) error {
+func addName(t *tool, s *rulings.Selection, arg string, name rulings.Name, verbose bool) error {
 	job := name.Job
 	if job.Err != nil {
 		return withNextStep(job.Err, job)
@@ -73,9 +76,9 @@ func addName(t *tool, s *explain.Selection, arg string, name explain.Name, verbo
 
 	points, earlier := name.Points(s.Verdict)
 	switch {
-	case earlier != nil && s.Verdict == explain.Cancel:
+	case earlier != nil && s.Verdict == jobs.Cancel:
 		return fmt.Errorf("%q %w, so nothing was done. %s\nto cancel what is open now, name each action, as intentctl trace %s shows", arg, errDecidedBefore, earlier.Named(), job.ID)
-	case earlier != nil && s.Verdict == history.Retry && explain.IsStopped(job.Job.Action(earlier.Action)):
+	case earlier != nil && s.Verdict == history.Retry && jobs.IsStopped(job.Job.Action(earlier.Action)):
 		return fmt.Errorf("%q was stopped, so nothing was done. %s\nto undo the stop and send the request again, use intentctl retry %s", arg, earlier.Named(), job.Job.Action(earlier.Action).HoldID)
 	case earlier != nil && len(job.Holds()) == 0:
 		return withNextStep(fmt.Errorf("%q %w, and is not on hold. %s", arg, errDecidedBefore, earlier.Named()), job)
@@ -92,14 +95,14 @@ func addName(t *tool, s *explain.Selection, arg string, name explain.Name, verbo
 	for i, answer := range s.Add(job, points...) {
 		d := answer.Decision
 		switch answer.Result {
-		case explain.Lands, explain.Busy, explain.Contradictory:
-		case explain.Impossible:
+		case rulings.Lands, rulings.Busy, rulings.Contradictory:
+		case rulings.Impossible:
 			if err := whyImpossible(job, points[i], s.Verdict); err != nil {
 				return err
 			}
 		default:
 			// A withdrawal has done its job whoever made it, but a reference that wasn't saved is lost.
-			isSaved := answer.Result == explain.Yours && (s.Reference == "" || s.Reference == d.Reference)
+			isSaved := answer.Result == rulings.Yours && (s.Reference == "" || s.Reference == d.Reference)
 			isWithdrawn := d != nil && s.Withdraws() && d.Is(s.Verdict)
 			if answer.Resent {
 				return fmt.Errorf("%q: %s\nnothing was done; %s", arg, answer.Explain(s.Ruling), stopAdvice(points[i].Action))
@@ -127,16 +130,16 @@ const stopBatchAdvice = "to stop the retries, run intentctl cancel with a filter
 
 // whyImpossible returns the error for a verdict that a point doesn't allow. It is nil if that needn't
 // stop the command.
-func whyImpossible(job *explain.Timeline, p explain.Point, verdict string) error {
+func whyImpossible(job *jobs.Timeline, p rulings.Point, verdict string) error {
 	c := explain.CaseOf(job.Action(p.Action), false)
 	switch {
-	case verdict == explain.Cancel: // The job's other requests are canceled anyway.
+	case verdict == jobs.Cancel: // The job's other requests are canceled anyway.
 		return nil
-	case verdict == explain.GiveUp && job.Job.End.GivenUp:
+	case verdict == jobs.GiveUp && job.Job.End.GivenUp:
 		return nil // It has ended without success anyway.
-	case verdict == explain.GiveUp && job.Job.Finished:
+	case verdict == jobs.GiveUp && job.Job.Finished:
 		return fmt.Errorf("job %q has finished, so there is nothing to give up", job.ID)
-	case verdict == explain.GiveUp:
+	case verdict == jobs.GiveUp:
 		return withNextStep(fmt.Errorf("can't give up %q: %w", job.ID, store.ErrJobOpen), job)
 	case !c.Allows(history.Confirm):
 		if nextStep(job) == "" {
@@ -150,18 +153,18 @@ func whyImpossible(job *explain.Timeline, p explain.Point, verdict string) error
 }
 
 // apply writes a selection's ruling, and shows the progress.
-func apply(ctx context.Context, t *tool, log store.WorkerStore, s *explain.Selection) *explain.Tally {
+func apply(ctx context.Context, t *tool, log store.WorkerStore, s *rulings.Selection) *rulings.Tally {
 	if delay := s.Delay(); delay != "" {
 		printf(t.stderr, "%s\n", delay)
 	}
 
-	show, done := t.progress("of " + explain.Number(s.Ready()))
+	show, done := t.progress("of " + display.Number(s.Ready()))
 	defer done()
-	return s.Apply(ctx, explain.NewWriter(ctx, log), show)
+	return s.Apply(ctx, rulings.NewWriter(ctx, log), show)
 }
 
 // printTally prints how many decisions were saved, even if the command was interrupted.
-func printTally(ctx context.Context, t *tool, tally *explain.Tally) error {
+func printTally(ctx context.Context, t *tool, tally *rulings.Tally) error {
 	if ctx.Err() != nil {
 		t.printf("Interrupted: ")
 	}
@@ -169,10 +172,10 @@ func printTally(ctx context.Context, t *tool, tally *explain.Tally) error {
 	for _, note := range tally.Notes() {
 		t.printf("%s\n", note)
 	}
-	if skipped := tally.Skipped(); len(skipped) > explain.MaxNamed {
+	if skipped := tally.Skipped(); len(skipped) > rulings.MaxNamed {
 		t.printf("Skipped:\n")
 		for _, id := range skipped {
-			t.printf("  %s\n", explain.Plain(id))
+			t.printf("  %s\n", display.Plain(id))
 		}
 	}
 	if tally.Resent() != nil {

@@ -11,7 +11,7 @@ import (
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
-	"github.com/intentlog/intentlog/internal/webui"
+	"github.com/intentlog/intentlog/internal/ops/webui"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/worker"
 )

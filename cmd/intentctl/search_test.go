@@ -17,7 +17,7 @@ import (
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
-	"github.com/intentlog/intentlog/internal/explain"
+	"github.com/intentlog/intentlog/internal/ops/search"
 	"github.com/intentlog/intentlog/internal/test/holds"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/memstore"
@@ -165,7 +165,7 @@ func TestSearchOutOfTimeFails(t *testing.T) {
 
 		var out bytes.Buffer
 		f := &finder{tool: &tool{stdout: &out, stderr: &out}}
-		require.ErrorContains(t, f.print(t.Context(), slowScan{log}, explain.Search{Text: "nobody"}), "ran out of time")
+		require.ErrorContains(t, f.print(t.Context(), slowScan{log}, search.Search{Text: "nobody"}), "ran out of time")
 		require.Contains(t, out.String(), "The search stopped after 1 job")
 	})
 }

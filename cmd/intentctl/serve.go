@@ -17,7 +17,7 @@ import (
 
 	"github.com/intentlog/intentlog/cmd/intentctl/internal/proxy"
 	"github.com/intentlog/intentlog/internal/history"
-	"github.com/intentlog/intentlog/internal/webui"
+	"github.com/intentlog/intentlog/internal/ops/webui"
 	"github.com/intentlog/intentlog/store"
 )
 

@@ -11,9 +11,12 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/intentlog/intentlog/internal/explain"
 	"github.com/intentlog/intentlog/internal/headers"
 	"github.com/intentlog/intentlog/internal/history"
+	"github.com/intentlog/intentlog/internal/ops/display"
+	"github.com/intentlog/intentlog/internal/ops/explain"
+	"github.com/intentlog/intentlog/internal/ops/jobs"
+	"github.com/intentlog/intentlog/internal/ops/table"
 	"github.com/intentlog/intentlog/store"
 )
 
@@ -35,7 +38,7 @@ func traceCommand(t *tool) *cobra.Command {
 					return printEvents(t, timeline)
 				}
 
-				next, err := explain.ReadNextCheck(ctx, log, timeline)
+				next, err := jobs.ReadNextCheck(ctx, log, timeline)
 				if err != nil {
 					return err
 				}
@@ -51,7 +54,7 @@ func traceCommand(t *tool) *cobra.Command {
 
 // printSituation prints the state of the job and its actions, why it is on hold, and the commands
 // that apply to it.
-func printSituation(t *tool, timeline *explain.Timeline, next explain.Check, pauseNote string) {
+func printSituation(t *tool, timeline *jobs.Timeline, next jobs.Check, pauseNote string) {
 	t.printf("%s: %s\n", timeline.ID, timeline.State())
 	if summary := strings.TrimSpace(explain.Situation(timeline) + " " + pauseNote); summary != "" {
 		t.printf("%s\n", summary)
@@ -59,7 +62,7 @@ func printSituation(t *tool, timeline *explain.Timeline, next explain.Check, pau
 	for _, f := range explain.Schedule(timeline.Foremost(), next) {
 		t.printf("  %s: %s\n", f.Name, f.Value)
 	}
-	if actions := explain.RowsOf(timeline, next); len(actions) > 1 {
+	if actions := table.RowsOf(timeline, next); len(actions) > 1 {
 		t.printf("\n")
 		printRows(t, actions)
 	}
@@ -74,7 +77,7 @@ func printSituation(t *tool, timeline *explain.Timeline, next explain.Check, pau
 		choices = append(choices, choicesOf(c)...)
 	}
 
-	effects := map[string]string{explain.Cancel: explain.CancelEffect, history.Stop: "Stop it. " + explain.StopEffect}
+	effects := map[string]string{jobs.Cancel: explain.CancelEffect, history.Stop: "Stop it. " + explain.StopEffect}
 	for _, a := range timeline.Actions() {
 		if verdict := a.CancelVerdict(); verdict != "" {
 			choices = append(choices, "intentctl cancel "+a.ID+` --by YOU --why "THE REASON"`, "  "+effects[verdict])
@@ -135,7 +138,7 @@ func printClues(t *tool, c *explain.Case) {
 	}
 }
 
-func printSteps(t *tool, timeline *explain.Timeline) {
+func printSteps(t *tool, timeline *jobs.Timeline) {
 	const maxBody = 4000
 	t.printf("\nWhat happened (UTC)\n")
 	for _, step := range explain.StepsOf(timeline, t.hide) {
@@ -156,7 +159,7 @@ func printSteps(t *tool, timeline *explain.Timeline) {
 		details := []string{step.IfWrong}
 		body := step.Response.Body
 		if step.Saved != nil {
-			req := explain.RequestOf(step.Saved)
+			req := jobs.RequestOf(step.Saved)
 			names := "action " + req.Action
 			if req.Target != "" {
 				names += ", target " + req.Target
@@ -168,7 +171,7 @@ func printSteps(t *tool, timeline *explain.Timeline) {
 			}
 		}
 		if !t.hide {
-			details = append(details, explain.Line(string(body), maxBody), explain.Line(string(step.Output), maxBody))
+			details = append(details, display.Line(string(body), maxBody), display.Line(string(step.Output), maxBody))
 		}
 
 		lines := strings.Split(text, "\n") // A reason can have several.
@@ -182,7 +185,7 @@ func printSteps(t *tool, timeline *explain.Timeline) {
 }
 
 // printEvents prints every event as recorded, except for credentials in URLs.
-func printEvents(t *tool, timeline *explain.Timeline) error {
+func printEvents(t *tool, timeline *jobs.Timeline) error {
 	events := []map[string]any{}
 	for _, r := range timeline.Records {
 		e := map[string]any{
@@ -199,6 +202,6 @@ func printEvents(t *tool, timeline *explain.Timeline) error {
 	if err != nil {
 		return err
 	}
-	_, err = fmt.Fprintln(t.stdout, explain.EscapeInvisible(string(text)))
+	_, err = fmt.Fprintln(t.stdout, display.EscapeInvisible(string(text)))
 	return err
 }

@@ -10,7 +10,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/intentlog/intentlog/internal/explain"
+	"github.com/intentlog/intentlog/internal/ops/display"
+	"github.com/intentlog/intentlog/internal/ops/jobs"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/sqlitestore"
 )
@@ -30,10 +31,10 @@ func verifyCommand(t *tool) *cobra.Command {
 func verify(ctx context.Context, t *tool, log store.WorkerStore) error {
 	var unreadable []error
 	events := 0
-	jobs := map[explain.State]int{}
-	err := eachJob(ctx, log, true, func(timeline *explain.Timeline) {
+	counts := map[jobs.State]int{}
+	err := eachJob(ctx, log, true, func(timeline *jobs.Timeline) {
 		events += len(timeline.Records)
-		jobs[timeline.State()]++
+		counts[timeline.State()]++
 		if timeline.Err != nil {
 			unreadable = append(unreadable, withNextStep(timeline.Err, timeline))
 		}
@@ -43,15 +44,15 @@ func verify(ctx context.Context, t *tool, log store.WorkerStore) error {
 	}
 	if err != nil {
 		// Don't print partial counts, which could be mistaken for those of the whole log.
-		return errors.Join(append(unreadable, fmt.Errorf("stopped after %s: %w", explain.Count(events, "event", "events"), err))...)
+		return errors.Join(append(unreadable, fmt.Errorf("stopped after %s: %w", display.Count(events, "event", "events"), err))...)
 	}
 
-	damaged := jobs[explain.Damaged]
-	delete(jobs, explain.Damaged)
-	t.printf("%s read. Jobs: ", explain.Count(events, "event", "events"))
-	for _, state := range slices.Sorted(maps.Keys(jobs)) {
-		t.printf("%s %s, ", explain.Number(jobs[state]), strings.ToLower(string(state)))
+	damaged := counts[jobs.Damaged]
+	delete(counts, jobs.Damaged)
+	t.printf("%s read. Jobs: ", display.Count(events, "event", "events"))
+	for _, state := range slices.Sorted(maps.Keys(counts)) {
+		t.printf("%s %s, ", display.Number(counts[state]), strings.ToLower(string(state)))
 	}
-	t.printf("%s damaged.\n", explain.Number(damaged))
+	t.printf("%s damaged.\n", display.Number(damaged))
 	return errors.Join(unreadable...)
 }

@@ -17,7 +17,7 @@ import (
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/fluss/flusstest"
 	"github.com/intentlog/intentlog/internal/fluss/wire"
-	"github.com/intentlog/intentlog/internal/webui"
+	"github.com/intentlog/intentlog/internal/ops/webui"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/recovery"
 	"github.com/intentlog/intentlog/store"

@@ -6,9 +6,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/intentlog/intentlog/internal/explain"
 	"github.com/intentlog/intentlog/internal/fluss/flusstest"
 	"github.com/intentlog/intentlog/internal/fluss/wire"
+	"github.com/intentlog/intentlog/internal/ops/backlog"
 	"github.com/intentlog/intentlog/internal/storeadmin"
 	"github.com/intentlog/intentlog/store/flussstore"
 )
@@ -17,7 +17,7 @@ import (
 func missingJobs(t *testing.T, fake *flusstest.Fake) string {
 	operator := another(t, fake)
 	storeadmin.Of(operator).IgnoreLoss()
-	return explain.MissingJobs(t.Context(), operator)[0]
+	return backlog.MissingJobs(t.Context(), operator)[0]
 }
 
 // fileEachHour files an order in both buckets at 01:00, 02:00 and 03:00. It returns the end of
@@ -94,10 +94,10 @@ func TestLastSurvivorReadsOnlyLatestRows(t *testing.T) {
 		fileEachHour(t, fake, st)
 
 		least := leastOffset(fake, 0)
-		require.Contains(t, explain.MissingJobs(t.Context(), st)[0], "at 2000-01-01T03:00:00Z")
+		require.Contains(t, backlog.MissingJobs(t.Context(), st)[0], "at 2000-01-01T03:00:00Z")
 		require.Greater(t, least.Load(), int64(1))
 
 		fake.SetHook(on(wire.API_FETCH_LOG, flusstest.Refuse(wire.Code_AUTHORIZATION)))
-		require.Contains(t, explain.MissingJobs(t.Context(), st)[1], "The time of that event is unknown")
+		require.Contains(t, backlog.MissingJobs(t.Context(), st)[1], "The time of that event is unknown")
 	})
 }

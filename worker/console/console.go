@@ -32,7 +32,7 @@ import (
 	"log/slog"
 	"net/http"
 
-	"github.com/intentlog/intentlog/internal/webui"
+	"github.com/intentlog/intentlog/internal/ops/webui"
 	"github.com/intentlog/intentlog/worker"
 )
 

@@ -33,7 +33,7 @@ var limitSources = []struct {
 	{"a receipt", "internal/history", "MaxReceipt = %"},
 	{"an error response's body", "internal/history", "maxBody = %"},
 	{"a response's body that is read", "internal/httpcall", "maxKept = %"},
-	{"the reason for a decision", "internal/explain", "maxReason = %"},
+	{"the reason for a decision", "internal/ops/rulings", "maxReason = %"},
 	{"the reason for a cancellation", "internal/decide", "func Clip(s string) string { const most = %"},
 
 	{"`Target.Timeout`:", "internal/httpcall", "time.Minute } return %"},
@@ -60,8 +60,8 @@ var limitSources = []struct {
 	{"a migration's wait", "store/pgstore", "migrateLockTimeout = %"},
 	{"the longest backoff after `OnOutcome`", "internal/sqlstore", "lastRetry = %"},
 	{"the shortest retention", "internal/history", "MinRetention = %"},
-	{"a search", "internal/explain", "maxSearchTime = %"},
-	{"a cancellation's search", "internal/explain", "maxNamingTime = %"},
+	{"a search", "internal/ops/search", "maxSearchTime = %"},
+	{"a cancellation's search", "internal/ops/rulings", "maxNamingTime = %"},
 	{"a client's time", "cmd/intentctl/internal/proxy", "readTimeout = %"},
 
 	{"`Target.MaxSends`", "internal/engine", "defaultMaxSends = %"},

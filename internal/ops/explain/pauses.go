@@ -1,0 +1,76 @@
+package explain
+
+import (
+	"context"
+	"strings"
+	"time"
+
+	"github.com/intentlog/intentlog/internal/decide"
+	"github.com/intentlog/intentlog/internal/engine"
+	"github.com/intentlog/intentlog/internal/history"
+	"github.com/intentlog/intentlog/internal/ops/display"
+	"github.com/intentlog/intentlog/internal/ops/jobs"
+	"github.com/intentlog/intentlog/store"
+)
+
+// PauseEffect says what a pause does, and what it doesn't.
+const PauseEffect = "No new request to the target is started until the pause ends. Requests are still recorded, and lookups go on. " +
+	"Time doesn't stop: requests expire, and one that is in doubt can outlive its idempotency key, and then needs a decision."
+
+// PatternName returns the display name of a pause's target, for the middle of a sentence.
+func PatternName(pattern string) string {
+	if pattern == "*" {
+		return "all targets"
+	}
+	return display.Plain(pattern)
+}
+
+// WithVerb begins a sentence about the targets that match a pattern.
+func WithVerb(pattern, singular, plural string) string {
+	if pattern == "*" {
+		return "All targets " + plural
+	}
+	return display.Plain(pattern) + " " + singular
+}
+
+// Signed is like [history.Sign], but makes the names and reasons safe to show.
+func Signed(text, period string, owners []history.Owner) string {
+	safe := make([]history.Owner, len(owners))
+	for i, o := range owners {
+		safe[i] = history.Owner{By: display.Plain(o.By), Why: display.Plain(o.Why)}
+	}
+	return history.Sign(text, period, safe)
+}
+
+// PauseNote says that a job's next request waits for a pause. It returns "" if that isn't so, or
+// isn't known.
+func PauseNote(ctx context.Context, log store.WorkerStore, t *jobs.Timeline) string {
+	x := t.Job.Index()
+	if t.Err != nil || !decide.WaitsForWorker(store.Group{State: x.State, Reason: x.Reason, Manual: x.Wait == store.Never}) {
+		return ""
+	}
+
+	all, now, _ := engine.ViewPauses(ctx, log)
+	p := all.At(now).Of(x.Target)
+	if p == nil {
+		return ""
+	}
+	return display.Sentence(Signed("Nothing is sent for this job while "+strings.Replace(WithVerb(p.Target, "is", "are"), "All ", "all ", 1)+" paused", "", p.Owners))
+}
+
+// pauseChanged describes the claim for a pause or a resume.
+func (n *narrator) pauseChanged(c history.PauseChange) { n.add(Step{Text: DescribeChange(c, n.now)}) }
+
+// DescribeChange says who has paused or resumed what, and why.
+func DescribeChange(c history.PauseChange, now time.Time) string {
+	verb := "Paused "
+	if c.Resume {
+		verb = "Resumed "
+	}
+
+	text := verb + PatternName(c.Target)
+	if c.UntilMS != 0 {
+		text += " until " + display.Clock(time.UnixMilli(c.UntilMS), now)
+	}
+	return display.Sentence(Signed(text, "", []history.Owner{{By: c.By, Why: c.Why}}))
+}

@@ -1,0 +1,87 @@
+package explain
+
+import (
+	"slices"
+	"time"
+
+	"github.com/intentlog/intentlog/internal/ops/display"
+	"github.com/intentlog/intentlog/internal/ops/jobs"
+	"github.com/intentlog/intentlog/internal/ops/payload"
+	"github.com/intentlog/intentlog/receipt"
+)
+
+// GiveUpEffect says what happens when an operator gives up a job.
+const GiveUpEffect = "Its code won't run again, and the job can be deleted. Anything it has already done stays in effect."
+
+// Situation explains the state of a job that is pending, waiting or given up, or that had a request
+// rejected. It returns an empty string for other states.
+func Situation(t *jobs.Timeline) string {
+	a := t.Foremost()
+	state := t.State()
+	if t.IsPauses() {
+		return "The log keeps its pauses in this job, which is open while one lasts."
+	}
+	if len(t.Job.Actions) > 1 && slices.Contains([]jobs.State{jobs.Canceled, jobs.Expired, jobs.Refused}, state) {
+		return "None of the job's requests took effect."
+	}
+
+	switch state {
+	case jobs.Pending:
+		return withService("# has accepted the request and will report the result later. It won't be sent again, and needs no decision.", a.Target())
+	case jobs.Canceled, jobs.Expired:
+		if a.Stop != nil {
+			return withService(disprovedStop, a.Target())
+		}
+		return withService(rejections[a.Hold.Reason], a.Target())
+	case jobs.Refused:
+		return withService(rejections[receipt.ReasonRejected], a.Target())
+	case jobs.PartlyDone:
+		return "Some of the job's requests took effect, and others didn't."
+	case jobs.Waiting:
+		return "The job's code has not finished. It continues when the program runs the job again."
+	case jobs.GivenUp:
+		return "The job was ended before its code had finished. Anything it had already done stays in effect."
+	}
+	return ""
+}
+
+// Schedule returns the times that matter for an action, which may be nil. For a pending one, these
+// are when it was accepted, is next checked and becomes overdue, along with its reference. The expiry
+// is only included if the request may still be sent, or was rejected because it expired.
+func Schedule(a *jobs.Action, next jobs.Check) (fields []payload.Field) {
+	if a == nil || a.Timeline.Err != nil {
+		return nil
+	}
+	t := a.Timeline
+	add := func(name string, at time.Time) {
+		if !at.IsZero() {
+			fields = append(fields, payload.Field{Name: name, Value: display.Clock(at, t.Now)})
+		}
+	}
+
+	if a.Status.Open() && a.Accepted != "" {
+		if a.Reference != "" {
+			fields = append(fields, payload.Field{Name: "Reference", Value: display.Line(a.Reference, 100)})
+		}
+		add("Pending since", time.UnixMilli(a.AcceptedMS))
+		switch due := next.Due; {
+		case due.IsZero():
+		case next.IsGuess:
+			fields = append(fields, payload.Field{Name: "Next check", Value: "not recorded on Fluss"})
+		case due.Before(t.Now):
+			fields = append(fields, payload.Field{Name: "Next check", Value: "due since " + display.Clock(due, t.Now)})
+		default:
+			add("Next check", due)
+		}
+		add("Overdue", a.Overdue())
+	}
+
+	mayBeSent := a.Status.Open() && a.Accepted == ""
+	switch f := a.Facts(); {
+	case a.State() == jobs.Expired, mayBeSent && f.IsPastExpires():
+		add("Expired", f.Expires)
+	case mayBeSent:
+		add("Expires", f.Expires)
+	}
+	return fields
+}

@@ -1,0 +1,229 @@
+package rulings
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/intentlog/intentlog/internal/history"
+	"github.com/intentlog/intentlog/internal/ids"
+	"github.com/intentlog/intentlog/internal/ops/display"
+	"github.com/intentlog/intentlog/internal/ops/explain"
+	"github.com/intentlog/intentlog/internal/ops/jobs"
+	"github.com/intentlog/intentlog/receipt"
+	"github.com/intentlog/intentlog/store"
+)
+
+// Selection is a set of requests for one ruling, sorted by the rule's answer.
+type Selection struct {
+	Ruling
+	Answers // for the requests on which the ruling doesn't land
+
+	// IsBulk reports that the operator hasn't looked at one hold, but decides many. See [Batch.Leaves].
+	IsBulk bool
+
+	Risks map[explain.Risk]int // number of requests, by what could go wrong with them
+	Mix   explain.Mix          // the failures of the requests on which it lands
+	Later explain.Later        // what waits behind those
+	Newer int                  // requests that could be canceled, but didn't match when the operator looked
+
+	// Resolving counts such holds among those for which the answer is Lands, Busy or Impossible. It
+	// tells a form that doesn't have its verdict yet how many each would leave.
+	Resolving Resolving
+
+	ready []selected // those of a job are adjacent, and in order
+	has   map[string]bool
+
+	// These describe the requests on which the ruling lands.
+	names   jobs.Names
+	stops   int  // how many a cancellation would only stop
+	claimed int  // for how many it has to wait for a worker, or for its lease
+	inDoubt bool // one of the held ones may have arrived
+
+	contradiction receipt.Reason // of their holds, if those are contradictions
+
+	batch      Batch           // zero if the requests were named
+	visited    map[string]bool // the jobs in which the batch has been looked for; nil for ticked rows
+	keepsStops bool            // see [Batch.KeepsStops]
+	approved   int             // see [Selection.Approve]
+	ended      []string        // see [Selection.NameEnded]
+	gaveUp     bool            // ended may be incomplete
+}
+
+// selected is a request on which a ruling lands. It is kept small, because a selection can contain
+// hundreds of thousands.
+type selected struct {
+	Point
+	result Result // Lands or Busy
+	hold   string
+	latest int32 // the number of the job's events when it was read
+	waits  bool  // it counts as claimed
+}
+
+// Ready returns the number of requests on which the ruling lands.
+func (s *Selection) Ready() int { return len(s.ready) }
+
+// Add selects points of one job, in order, and returns the answer for each. It ignores an action
+// that is already selected.
+func (s *Selection) Add(t *jobs.Timeline, points ...Point) (answers []Answer) {
+	if s.has == nil {
+		s.has = map[string]bool{}
+		s.Risks = map[explain.Risk]int{}
+	}
+
+	var first *jobs.Action
+	lands := map[string]bool{}
+	for _, p := range points {
+		answer := s.judge(t, p)
+		answers = append(answers, answer)
+		if p.Action != "" && s.has[p.Action] {
+			continue
+		}
+
+		// Clone the IDs so that they don't keep the job's events in memory.
+		p = Point{strings.Clone(p.Job), strings.Clone(p.Action), p.Events}
+		s.has[p.Action] = true
+		if answer.Result != Lands && answer.Result != Busy {
+			s.Answers.add(p.id(), answer)
+			continue
+		}
+
+		waits := s.Verdict == jobs.Cancel && t.IsClaimed()
+		if waits {
+			s.claimed++
+		}
+		s.ready = append(s.ready, selected{p, answer.Result, strings.Clone(answer.hold), t.Job.Events, waits})
+		if a := t.Action(p.Action); a != nil {
+			s.describe(a, p, answer)
+			lands[a.ID] = true
+			if first == nil {
+				first = a
+			}
+		}
+	}
+
+	if first != nil {
+		s.Later.Add(first, lands)
+	}
+	return answers
+}
+
+// judge applies the rule. It also keeps the ruling from closing a contradiction, or undoing a stop,
+// that the operator didn't ask for.
+func (s *Selection) judge(t *jobs.Timeline, p Point) Answer {
+	// A hold that has become a contradiction since is for the rule, which says that it has changed.
+	if a := t.Job.Action(p.Action); t.Err == nil && a != nil && a.Contradiction != nil && s.leaves(t.UpTo(p.Events).Action(p.Action)) {
+		return Answer{Result: Contradictory, reason: a.Contradiction.Reason}
+	}
+
+	answer := Judge(t, p, s.Ruling)
+	if s.keepsStops && answer.Result == Lands {
+		if stop := t.Action(p.Action).StoppedBy(); stop != nil {
+			return Answer{Result: WasStopped, Decision: stop}
+		}
+	}
+	return answer
+}
+
+// leaves is [Batch.Leaves] for the selection's ruling.
+func (s *Selection) leaves(a *jobs.Action) bool {
+	return s.IsBulk && s.Verdict != explain.CheckNow && s.batch.Leaves(a)
+}
+
+// describe adds what the operator should know about a request before the ruling lands on it.
+func (s *Selection) describe(a *jobs.Action, p Point, answer Answer) {
+	s.names.Add(p.Action)
+	if s.Verdict == jobs.Cancel || s.Verdict == AnyVerdict {
+		if a.CancelVerdict() == history.Stop {
+			s.stops++
+		}
+		return
+	}
+	if answer.Result == Busy { // It has no hold at the moment.
+		a = a.Timeline.UpTo(p.Events).Action(p.Action)
+	}
+
+	s.Mix.Add(a.Failure(), p.Job)
+	if h := a.Contradiction; h != nil {
+		s.contradiction = h.Reason
+	}
+	s.inDoubt = s.inDoubt || a.MayHaveArrived()
+	if s.Verdict == history.Retry || !a.MayHaveArrived() { // Making a Case is slow.
+		for _, risk := range explain.CaseOf(a, false).Risks(s.Verdict) {
+			s.Risks[risk]++
+		}
+	}
+}
+
+// Lands reports whether the ruling lands on an action.
+func (s *Selection) Lands(action string) bool {
+	return slices.ContainsFunc(s.ready, func(r selected) bool { return r.Action == action })
+}
+
+// KeepsStops reports whether a retry of the batch leaves out those that are stopped. One
+// after an outage must not send them, so only a query that asks for them does.
+func (b Batch) KeepsStops() bool { return b.Reason != string(receipt.ReasonCanceled) }
+
+func (b Batch) newSelection(r Ruling) *Selection {
+	return &Selection{Ruling: r, IsBulk: true, batch: b, keepsStops: r.Verdict == history.Retry && b.KeepsStops()}
+}
+
+// SelectMarks selects the rows that a form names by their [jobs.Action.Mark]. If b.Seen is set, the
+// operator has chosen the verdict at that time, and so must also have seen the requests by then.
+//
+// It fails if a job can't be read, because that says nothing about its requests.
+func (b Batch) SelectMarks(ctx context.Context, log store.WorkerStore, r Ruling, marks []string) (*Selection, error) {
+	var named []string
+	byJob := map[string][]string{}
+	for _, mark := range marks {
+		job, _ := ids.Job(mark)
+		if byJob[job] == nil {
+			named = append(named, job)
+		}
+		byJob[job] = append(byJob[job], mark)
+	}
+
+	timelines := jobs.ReadAll(ctx, log, named...)
+	if err := jobs.ReadError(timelines); err != nil {
+		return nil, err
+	}
+
+	s := b.newSelection(r)
+	for _, t := range timelines {
+		var points []Point
+		for _, mark := range byJob[t.ID] {
+			p := PointAt(t, mark)
+			isNewer := t.EventsAt(b.Seen) < p.Events
+			p.Events = min(p.Events, t.EventsAt(b.Seen))
+			if isNewer && !allows(t.UpTo(p.Events), p.Action, r.Verdict) {
+				s.Answers.add(p.id(), Answer{Result: Changed})
+			} else {
+				points = append(points, p)
+			}
+		}
+
+		// A list that is sorted by amount has a job's requests in any order.
+		slices.SortStableFunc(points, func(x, y Point) int { return t.Job.ActionsFrom(y.Action) - t.Job.ActionsFrom(x.Action) })
+		s.Add(t, points...)
+	}
+	return s, nil
+}
+
+// Preview returns sentences that say which requests the ruling lands on, and what is sent afterward.
+func (s *Selection) Preview() (sentences []string) {
+	if s.Ready() == 0 {
+		return nil
+	}
+
+	sentences = append(sentences, display.Requests(s.Ready())+", such as "+display.Plain(s.ready[0].Action)+".", "By action: "+s.names.String()+".")
+	if s.stops > 0 {
+		sentences = append(sentences, display.Number(s.stops)+" of them may have reached the service, and would be stopped rather than canceled.")
+	}
+	if s.Later.Requests > 0 {
+		sentences = append(sentences, s.Later.String())
+	}
+	if n := s.Later.Programs; n > 0 {
+		sentences = append(sentences, "The code of "+display.Jobs(n)+" hasn't finished, and may go on to make requests that aren't recorded yet.")
+	}
+	return sentences
+}

@@ -1,0 +1,235 @@
+package table
+
+import (
+	"cmp"
+	"encoding/csv"
+	"errors"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"regexp"
+	"unicode"
+
+	"github.com/intentlog/intentlog/internal/engine"
+	"github.com/intentlog/intentlog/internal/headers"
+	"github.com/intentlog/intentlog/internal/history"
+	"github.com/intentlog/intentlog/internal/ops/display"
+	"github.com/intentlog/intentlog/internal/ops/explain"
+	"github.com/intentlog/intentlog/internal/ops/jobs"
+	"github.com/intentlog/intentlog/internal/ops/payload"
+)
+
+// columns lists the columns of an export, which has one row for each action.
+var columns = []string{
+	"target", "state", "reason", "failure", "requested", "amount", "currency", "name", "request", "job", "id_at_service", "method", "path",
+	"reference", "message", "decision", "decided_by", "decided_at", "why", "expires", "pending_since", "next_check", "overdue", "action", "match",
+}
+
+// exportRow returns a row's values by column. If hide is true, it omits everything that comes from
+// the body of a request or response.
+func exportRow(r Row, hide bool) map[string]string {
+	t := r.Timeline
+	row := map[string]string{"state": string(r.State()), "failure": r.Failure(), "job": t.ID}
+	setTime := func(column string, at time.Time) {
+		if !at.IsZero() {
+			row[column] = at.UTC().Format(time.RFC3339)
+		}
+	}
+
+	if r.Action != nil {
+		row["action"] = r.Action.Name()
+	}
+	if a := r.request; a != nil {
+		req := jobs.RequestOf(a.Action)
+		row["target"] = req.Target
+		row["method"] = req.Method
+		row["path"] = req.Path
+		row["id_at_service"], _ = explain.SentKey(a.Action, &req)
+		setTime("requested", time.UnixMilli(a.EmittedMS))
+		setTime("expires", req.Expires)
+
+		outcome := engine.Recorded(t.Job, a.Action)
+		if a.Status != history.Requested {
+			row["reason"] = string(outcome.Reason)
+		}
+		if a.Status.Open() && a.Accepted != "" {
+			setTime("pending_since", time.UnixMilli(a.AcceptedMS))
+			setTime("overdue", a.Overdue())
+			if !r.Next.IsGuess {
+				setTime("next_check", r.Next.Due)
+			}
+		}
+
+		var fields []payload.Field
+		if !hide {
+			fields = payload.RawFields(req.Intent)
+			sum := payload.AmountOf(fields)
+			row["amount"] = sum.Value
+			row["currency"] = strings.TrimSpace(sum.Currency + " " + sum.Unit)
+			row["request"] = cmp.Or(payload.JoinFields(payload.FirstFields(fields)), string(req.Payload))
+		}
+		if !hide && !r.isSuperseded {
+			row["message"] = outcome.Message
+		}
+		if a.Erased {
+			row["request"] = history.ErasedReason
+		}
+		row["name"] = payload.PartyOf(fields, req.Header).Value
+		row["reference"] = r.reference()
+	}
+	if r.Finding != nil && len(r.Finding.Values) > 0 {
+		row["match"] = r.Finding.Grade.Name()
+	}
+
+	if d := r.Decision; d != nil {
+		row["decision"] = d.Verdict
+		row["decided_by"] = d.By
+		row["why"] = display.UnifyBreaks(d.Why)
+		setTime("decided_at", d.At)
+		if !hide {
+			row["why"] = cmp.Or(row["why"], d.Message)
+		}
+	}
+	if t.Err != nil {
+		row["message"] = t.Err.Error()
+	}
+
+	for name, value := range row {
+		row[name] = headers.Redact(value)
+	}
+	return row
+}
+
+// Format is the file format of an export.
+type Format uint8
+
+// The formats of an export.
+const (
+	CSV  Format = iota // for scripts
+	JSON               // an array of objects, with the exact values
+
+	// Spreadsheet is CSV for opening with a double click. It has a byte order mark, without which
+	// Excel garbles accents, and IDs that look like numbers or dates stay text.
+	Spreadsheet
+)
+
+// Export writes rows to w. The function each supplies them by calling its argument once for each.
+// If hide is true, Export omits everything that comes from the body of a request or response.
+//
+// If each fails before the first row, Export writes nothing. If it fails later, the output ends
+// with a line that says so, because whoever opens the file may never see the error.
+func Export(w io.Writer, format Format, hide bool, each func(func(Row) error) error) error {
+	if format == JSON {
+		return exportJSON(w, hide, each)
+	}
+	return exportCSV(w, format, hide, each)
+}
+
+// incomplete returns the last line of an export that has failed.
+func incomplete(err error) string {
+	return "This export is incomplete: " + display.Line(err.Error(), 300)
+}
+
+// exportJSON leaves the array unclosed after an error, so that a partial export doesn't parse.
+func exportJSON(w io.Writer, hide bool, each func(func(Row) error) error) error {
+	separator := "[\n"
+	hasRows := false
+	err := each(func(r Row) error {
+		text, err := history.Encode(exportRow(r, hide))
+		if err != nil {
+			return err
+		}
+		_, err = io.WriteString(w, separator+display.EscapeInvisible(text))
+		separator = ",\n"
+		hasRows = true
+		return err
+	})
+
+	switch {
+	case err == nil && hasRows:
+		_, err = io.WriteString(w, "\n]\n")
+	case err == nil:
+		_, err = io.WriteString(w, "[]\n")
+	case hasRows:
+		_, _ = io.WriteString(w, "\n"+incomplete(err)+"\n") // The first error is the one to report.
+	}
+	return err
+}
+
+func exportCSV(w io.Writer, format Format, hide bool, each func(func(Row) error) error) error {
+	table := csv.NewWriter(w) // It buffers the header until there are rows, or until Flush.
+	header := slices.Clone(columns)
+	if format == Spreadsheet {
+		header[0] = "\ufeff" + header[0]
+	}
+	if err := table.Write(header); err != nil {
+		return err
+	}
+
+	hasRows := false
+	err := each(func(r Row) error {
+		row := exportRow(r, hide)
+		cells := make([]string, len(columns))
+		for i, name := range columns {
+			cells[i] = cellOf(name, row[name], format)
+		}
+		hasRows = true
+		return table.Write(cells)
+	})
+	if err != nil && !hasRows {
+		return err
+	}
+
+	if err != nil {
+		_ = table.Write([]string{incomplete(err)}) // table.Error reports a failure.
+	}
+	table.Flush()
+	return errors.Join(err, table.Error())
+}
+
+// numeric matches what a spreadsheet reads as a number.
+var numeric = regexp.MustCompile(`^[+-]?(\d+\.?\d*|\.\d+)([eE][+-]?\d+)?$`)
+
+// valueWords matches the words that a spreadsheet accepts in a number, a time or a date. It has the
+// months in the languages that share our alphabet most widely.
+var valueWords = regexp.MustCompile(`(?i)^(e|t|z|[ap]m?|st|nd|rd|th|(mon|tues?|wed(nes)?|thu(rs)?|fri|sat(ur)?|sun)(day)?|` +
+	`jan(uary?|v(ier)?)?|feb(ruary?)?|mar(ch|s|zo)?|apr(il)?|may|june?|july?|aug(ust)?|sep(t(ember)?)?|o[ck]t(ober)?|nov(ember)?|de[cz](ember)?|` +
+	`ene|gen|f[eé]vr?|m[aä]rz?|mrz|mrt|a[bv]r|ma[gi]|mei|giu|lug|jun[in]|jui[ln]|juli|ago|ao[uû]t|set|ott|out|d[ié]c)$`)
+
+// looksLikeValue reports whether a spreadsheet may read a text as a number, a date, a time or a
+// Boolean, as it does 007, 1e5, 12-3 and MAR-01.
+func looksLikeValue(text string) bool {
+	const maxLength = 300 // Excel reads no longer text as a number.
+	if strings.EqualFold(text, "true") || strings.EqualFold(text, "false") {
+		return true
+	}
+	if len(text) > maxLength || !strings.ContainsFunc(text, unicode.IsDigit) || strings.ContainsAny(text, `_#"{[\`) {
+		return false
+	}
+
+	words := strings.FieldsFunc(text, func(c rune) bool { return !unicode.IsLetter(c) })
+	return len(words) <= 4 && !slices.ContainsFunc(words, func(word string) bool { return !valueWords.MatchString(word) })
+}
+
+// typedColumns are those that a spreadsheet should read as numbers or times.
+var typedColumns = []string{"amount", "failure", "requested", "decided_at", "expires", "pending_since", "next_check", "overdue"}
+
+// cellOf returns a value as a cell of a CSV file. An apostrophe keeps a spreadsheet from taking a
+// text for a formula, or from changing an ID.
+func cellOf(column, value string, format Format) string {
+	const maxCell = 30_000                      // characters; Excel's limit is a little higher
+	if column == "why" || column == "message" { // The message of a rejection is the operator's reason.
+		value = display.Lines(display.UnifyBreaks(value))
+	} else {
+		value = display.Line(value, maxCell)
+	}
+
+	start := strings.TrimSpace(value)
+	isFormula := start != "" && strings.ContainsRune("=+-@", rune(start[0])) && (column != "amount" || !numeric.MatchString(start))
+	if isFormula || (format == Spreadsheet && !slices.Contains(typedColumns, column) && looksLikeValue(start)) {
+		return "'" + value
+	}
+	return value
+}
