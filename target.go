@@ -72,7 +72,7 @@ type Target struct {
 	// because a connection that has died while idle can cost a manual review. The clone is replaced
 	// every two seconds, so that a server with few threads gets to serve every connection. That
 	// lasts until 100 seconds pass without three requests at once. Meanwhile even a lone caller
-	// reconnects after each pause. A transport that you set here, or whose connection limits you
+	// reconnects after each idle period. A transport that you set here, or whose connection limits you
 	// have changed, is never cloned.
 	Transport http.RoundTripper
 	// Timeout is how long a request waits without receiving any data from the service. For the Send

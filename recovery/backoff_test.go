@@ -285,13 +285,13 @@ func TestRepeatedLookupDoesNotStarveResend(t *testing.T) {
 			s.target.InDoubt = intentlog.AtLeastOnce
 			s.target.Contract.Lookup = lookuptest.Trusting("/charges/lookup?key=")
 			s.usesWorker = true
-			c := s.pause()
+			c := s.failReady()
 
 			jobs := s.place("order", 1, errReset)
 			time.Sleep(time.Minute)
 			require.NoError(t, s.recoverOnce(t.Context()))
 			time.Sleep(time.Minute)
-			c.isPaused.Store(false)
+			c.isFailing.Store(false)
 
 			if entry == "Run" {
 				s.start()

@@ -367,8 +367,8 @@ func TestGuideNewLookupJudgesOldRequests(t *testing.T) {
 }
 
 // Twenty orders are waiting unsent when a gateway begins to answer 502.
-func TestGuidePauseLoopDuringOutage(t *testing.T) {
-	for isPaused, charges := range map[bool]int{false: 0, true: 20} {
+func TestGuideStopLoopDuringOutage(t *testing.T) {
+	for isStopped, charges := range map[bool]int{false: 0, true: 20} {
 		synctest.Test(t, func(t *testing.T) {
 			s := newShop(t)
 			s.target.Contract.KeyTTL = 0
@@ -376,7 +376,7 @@ func TestGuidePauseLoopDuringOutage(t *testing.T) {
 
 			healthy := s.gateway
 			s.gateway = func(*http.Request) *http.Response { return respond(http.StatusBadGateway, "") }
-			if !isPaused {
+			if !isStopped {
 				require.NoError(t, s.recoverOnce(t.Context()))
 			}
 

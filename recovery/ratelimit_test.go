@@ -196,7 +196,7 @@ func TestLookupAfterThrottledRetry(t *testing.T) {
 			s.target.Contract.KeyTTL = 0
 			s.target.Contract.SettlesWithin = time.Second
 		}},
-		"key ends during the pause": {before: func(s *shop) {
+		"key ends during the Retry-After": {before: func(s *shop) {
 			s.target.Contract.KeyTTL = 30 * time.Minute
 			s.gateway = throttle("POST", time.Hour)
 		}},
@@ -422,8 +422,8 @@ func TestRecoverStopsAsking(t *testing.T) {
 		stops bool
 	}{
 		"timeouts":      {func(s *shop) { s.gateway = hang }, true},
-		"long pauses":   {func(s *shop) { s.gateway = throttle("GET", 2*time.Second) }, true},
-		"short pauses":  {func(s *shop) { s.gateway = throttle("GET", time.Second) }, false},
+		"long waits":    {func(s *shop) { s.gateway = throttle("GET", 2*time.Second) }, true},
+		"short waits":   {func(s *shop) { s.gateway = throttle("GET", time.Second) }, false},
 		"quick errors":  {func(s *shop) { s.target.Contract.Lookup = finds(errReset, 0) }, false},
 		"own timeouts":  {func(s *shop) { s.target.Contract.Lookup = finds(os.ErrDeadlineExceeded, 5*time.Second) }, true},
 		"opaque errors": {func(s *shop) { s.target.Contract.Lookup = finds(errReset, 10*time.Second) }, true},
@@ -507,7 +507,7 @@ func TestOldHoldsDontStarveNewOrders(t *testing.T) {
 	})
 }
 
-// Pausing a target after a throttled lookup, or sleeping in Recover, would drain more backlogs.
+// Delaying a target after a throttled lookup, or sleeping in Recover, would drain more backlogs.
 // These are the programs that would pay for it.
 func TestLookupsDelayNobodyElse(t *testing.T) {
 	withBothAPIs(t, "intents that expire", func(_ *testing.T, s *shop) {

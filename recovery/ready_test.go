@@ -27,26 +27,26 @@ import (
 	"github.com/intentlog/intentlog/worker"
 )
 
-var errPaused = errors.New("paused by ada")
+var errNotReady = errors.New("closed for maintenance")
 
-// A check is a Target.Ready that fails while it is paused.
+// A check is a Target.Ready that fails while isFailing is set.
 type check struct {
-	isPaused atomic.Bool
-	calls    atomic.Int32
+	isFailing atomic.Bool
+	calls     atomic.Int32
 }
 
 func (c *check) ready(context.Context) error {
 	c.calls.Add(1)
-	if c.isPaused.Load() {
-		return errPaused
+	if c.isFailing.Load() {
+		return errNotReady
 	}
 	return nil
 }
 
-// pause gives the shop a check that fails for now.
-func (s *shop) pause() *check {
+// failReady gives the shop a check that fails for now.
+func (s *shop) failReady() *check {
 	c := &check{}
-	c.isPaused.Store(true)
+	c.isFailing.Store(true)
 	s.target.Ready = c.ready
 	return c
 }
@@ -135,7 +135,7 @@ var (
 func TestReadyKeepsRequestUnsent(t *testing.T) {
 	returns := func(err error) func(*testing.T) error { return func(*testing.T) error { return err } }
 	for failure, fail := range map[string]func(*testing.T) error{
-		"error":       returns(errPaused),
+		"error":       returns(errNotReady),
 		"ErrRejected": returns(receipt.ErrRejected),
 		"ErrPending":  returns(receipt.ErrPending),
 		"ErrNoEffect": returns(intentlog.ErrNoEffect),
@@ -183,7 +183,7 @@ func TestReadyIsCalledForEachRequest(t *testing.T) {
 		}
 
 		// Neither a redelivery nor a lookup sends a request.
-		c.isPaused.Store(true)
+		c.isFailing.Store(true)
 		require.NoError(t, s.submit(charge.WithAction("new-0", "charge")))
 		job := s.place("lost", 1, errReset)[0]
 		s.charges[job+"/charge"] = 1
@@ -247,7 +247,7 @@ func TestReadyUsesUpNoResend(t *testing.T) {
 		s.target.Contract = receipt.Contract{}
 		s.target.InDoubt = intentlog.AtLeastOnce
 		s.gateway = func(*http.Request) *http.Response { return respond(http.StatusBadGateway, "") }
-		c := s.pause()
+		c := s.failReady()
 		job := s.place("order", 1, errReset)[0]
 
 		// Each pass comes after the longest wait between resends.
@@ -261,7 +261,7 @@ func TestReadyUsesUpNoResend(t *testing.T) {
 		require.Zero(t, s.posts())
 		require.True(t, s.hold(job).AutoResolves)
 
-		c.isPaused.Store(false)
+		c.isFailing.Store(false)
 		for range 12 {
 			pass()
 		}
@@ -347,7 +347,7 @@ func TestResendAfterOutageWithBrokenLookup(t *testing.T) {
 				}
 				return nil, cmp.Or(backoff.Sleep(ctx, 9*time.Second), errReset)
 			}
-			c := s.pause()
+			c := s.failReady()
 
 			end := time.Now().Add(time.Hour)
 			ctx, cancel := context.WithDeadline(t.Context(), end)
@@ -364,7 +364,7 @@ func TestResendAfterOutageWithBrokenLookup(t *testing.T) {
 			require.EqualValues(t, 1, lookups.Load(), "the lookup isn't repeated while Ready fails")
 
 			time.Sleep(time.Until(end) - timeLeft)
-			c.isPaused.Store(false)
+			c.isFailing.Store(false)
 			require.NoError(t, s.recoverOnce(ctx))
 			require.NoError(t, s.outcome(job))
 			require.EqualValues(t, 3, lookups.Load())
@@ -481,9 +481,9 @@ func TestReadyFollowsPermit(t *testing.T) {
 		_, err := w.Do(t.Context(), "first", "charge", charge)
 		require.NoError(t, err)
 
-		time.AfterFunc(time.Second, func() { c.isPaused.Store(true) }) // The next call is waiting for its turn by then.
+		time.AfterFunc(time.Second, func() { c.isFailing.Store(true) }) // The next call is waiting for its turn by then.
 		_, err = w.Do(t.Context(), "second", "charge", charge)
-		require.ErrorContains(t, err, errPaused.Error())
+		require.ErrorContains(t, err, errNotReady.Error())
 		require.Equal(t, 1, s.posts())
 	})
 }
@@ -494,8 +494,8 @@ func TestSlowReadyObeysLimits(t *testing.T) {
 		gateway  gateway
 		maxPosts int
 	}{
-		"breaker": {func(*http.Request) *http.Response { return respond(http.StatusInternalServerError, "") }, 15},
-		"pause":   {throttle(http.MethodPost, time.Minute), 1},
+		"breaker":     {func(*http.Request) *http.Response { return respond(http.StatusInternalServerError, "") }, 15},
+		"Retry-After": {throttle(http.MethodPost, time.Minute), 1},
 	} {
 		runShop(t, name, func(t *testing.T, s *shop) {
 			s.target.Ready = takes(t, 3*time.Second)
@@ -518,7 +518,7 @@ func TestSlowReadyObeysLimits(t *testing.T) {
 // is free.
 func TestReadyOpensBreaker(t *testing.T) {
 	runShop(t, "", func(t *testing.T, s *shop) {
-		c := s.pause()
+		c := s.failReady()
 		w := s.openWorker()
 		for i := range 200 {
 			in := charge
@@ -538,10 +538,10 @@ func TestReadyOpensBreaker(t *testing.T) {
 	})
 }
 
-// Tenants that are paused don't open the breaker that they share with the others on their host.
-func TestPausedTenantsDelayNoOthers(t *testing.T) {
+// Tenants that aren't ready don't open the breaker that they share with the others on their host.
+func TestUnreadyTenantsDelayNoOthers(t *testing.T) {
 	runShop(t, "", func(t *testing.T, s *shop) {
-		s.pause()
+		s.failReady()
 		find := func(context.Context, string) (intentlog.Target, error) { return s.target, nil }
 		w, err := worker.Open(t.Context(), s.log, &worker.Options{FindTarget: find})
 		require.NoError(t, err)
@@ -549,7 +549,7 @@ func TestPausedTenantsDelayNoOthers(t *testing.T) {
 
 		for i := range 10 {
 			_, err := w.Do(t.Context(), fmt.Sprint("order-", i), "charge", intent.POST(fmt.Sprint("tenant-", i), "/charges", []byte("{}")))
-			require.ErrorContains(t, err, errPaused.Error())
+			require.ErrorContains(t, err, errNotReady.Error())
 		}
 		require.Len(t, breakersOf(t, w), 10)
 		for _, b := range breakersOf(t, w) {
@@ -609,7 +609,7 @@ func TestRecoverChecksEachTargetOnce(t *testing.T) {
 func TestWaitingForReadyDoesNotGrowLog(t *testing.T) {
 	testenv.Long(t)
 	withBothAPIs(t, "", func(t *testing.T, s *shop) {
-		c := s.pause()
+		c := s.failReady()
 		require.Error(t, s.submit(order))
 		for range 2 * 24 * 60 {
 			require.NoError(t, s.recoverOnce(t.Context()))
@@ -617,7 +617,7 @@ func TestWaitingForReadyDoesNotGrowLog(t *testing.T) {
 		}
 		require.Less(t, s.events("order"), int32(10))
 
-		c.isPaused.Store(false)
+		c.isFailing.Store(false)
 		require.NoError(t, s.recoverOnce(t.Context()))
 		require.NoError(t, s.outcome("order"))
 	})
@@ -680,9 +680,9 @@ func TestReadyReplacesOlderCause(t *testing.T) {
 		require.Equal(t, "held: unreachable", outcomeOf(err))
 
 		s.usesWorker = true
-		s.pause()
+		s.failReady()
 		require.NoError(t, s.recoverOnce(t.Context()))
-		require.Equal(t, "Target.Ready failed: paused by ada", s.hold("order").Message)
+		require.Equal(t, "Target.Ready failed: closed for maintenance", s.hold("order").Message)
 	})
 }
 
@@ -690,7 +690,7 @@ func TestReadyReplacesOlderCause(t *testing.T) {
 func TestReadyIsNamedAsCause(t *testing.T) {
 	requireNamed := func(t *testing.T, err error, values ...any) {
 		t.Helper()
-		require.ErrorContains(t, err, "Target.Ready failed: paused by ada")
+		require.ErrorContains(t, err, "Target.Ready failed: closed for maintenance")
 		var held *intentlog.HeldError
 		require.ErrorAs(t, err, &held)
 
@@ -698,12 +698,12 @@ func TestReadyIsNamedAsCause(t *testing.T) {
 			var out sqltest.LockedText
 			slog.New(slog.NewTextHandler(&out, nil)).Info("", "value", value)
 			require.Contains(t, out.String(), "Target.Ready failed")
-			require.NotContains(t, out.String(), errPaused.Error())
+			require.NotContains(t, out.String(), errNotReady.Error())
 		}
 	}
 
 	runShop(t, "Recover", func(t *testing.T, s *shop) {
-		s.pause()
+		s.failReady()
 		requireNamed(t, s.submit(order))
 		requireNamed(t, s.submit(order)) // a redelivery
 
@@ -713,7 +713,7 @@ func TestReadyIsNamedAsCause(t *testing.T) {
 	})
 
 	runShop(t, "Worker", func(t *testing.T, s *shop) {
-		s.pause()
+		s.failReady()
 		var out sqltest.LockedText
 		w, err := worker.Open(t.Context(), s.log, &worker.Options{Targets: s.options().Targets, Logger: slog.New(slog.NewTextHandler(&out, nil))})
 		require.NoError(t, err)
@@ -725,7 +725,7 @@ func TestReadyIsNamedAsCause(t *testing.T) {
 		}
 		require.Regexp(t, `"circuit breaker opened" target=payments endpoint=Target.Ready`, out.String())
 		require.Regexp(t, `"action held" .* cause="Target.Ready failed"`, out.String())
-		require.NotContains(t, out.String(), errPaused.Error())
+		require.NotContains(t, out.String(), errNotReady.Error())
 	})
 }
 

@@ -47,7 +47,7 @@ var delays = map[string]delay{
 	"429": refuseWith(http.StatusTooManyRequests),
 	"Ready": func(s *shop) *atomic.Bool {
 		s.gateway = func(*http.Request) *http.Response { return nil }
-		return &s.pause().isPaused
+		return &s.failReady().isFailing
 	},
 }
 

@@ -190,12 +190,12 @@ func refusing(response func() *http.Response) *webService {
 	}}
 }
 
-// callRepeatedly starts n calls, each after a pause, and returns how many of them didn't succeed.
-func callRepeatedly(t *testing.T, w *worker.Worker, prefix string, n int, pause func() time.Duration) int {
+// callRepeatedly starts n calls, each after a wait, and returns how many of them didn't succeed.
+func callRepeatedly(t *testing.T, w *worker.Worker, prefix string, n int, wait func() time.Duration) int {
 	var calls sync.WaitGroup
 	var failed atomic.Int32
 	for i := range n {
-		time.Sleep(pause())
+		time.Sleep(wait())
 		calls.Go(func() {
 			if _, err := w.Do(t.Context(), fmt.Sprint(prefix, i), "send", intent.POST("bank", "/messages", i)); err != nil {
 				failed.Add(1)
@@ -219,7 +219,7 @@ func TestRepeatedRetryAfterDelaysOnlyItsAction(t *testing.T) {
 			held := callRepeatedly(t, w, "message-", 60, func() time.Duration { return 59 * time.Second })
 			t.Logf("%d of 60 other calls are held", held)
 			require.LessOrEqual(t, held, 10)
-			require.GreaterOrEqual(t, held, 9, "the first Retry-After pauses the target")
+			require.GreaterOrEqual(t, held, 9, "the first Retry-After delays the target")
 
 			var last time.Time
 			for _, r := range svc.received() {
@@ -232,9 +232,8 @@ func TestRepeatedRetryAfterDelaysOnlyItsAction(t *testing.T) {
 	}
 }
 
-// Every action of the backlog has had its first Retry-After, and the service still asks for a
-// pause.
-func TestRetryAfterOfProbePausesTarget(t *testing.T) {
+// Every action of the backlog has had its first Retry-After, and the service still sends one.
+func TestRetryAfterOfProbeDelaysTarget(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		svc := refusing(reply(429, "{}", "Retry-After", "120"))
@@ -245,7 +244,7 @@ func TestRetryAfterOfProbePausesTarget(t *testing.T) {
 
 		before := len(svc.received())
 		time.Sleep(time.Hour)
-		require.InDelta(t, 30, len(svc.received())-before, 1, "one request after each pause")
+		require.InDelta(t, 30, len(svc.received())-before, 1, "one request after each Retry-After")
 	})
 }
 

@@ -383,9 +383,9 @@ func TestResponses(t *testing.T) {
 	})
 }
 
-// Retry-After proves nothing, but sets the pause of the whole target, up to an hour.
-func TestRetryAfterPausesTarget(t *testing.T) {
-	for after, pause := range map[string]time.Duration{"120": 2 * time.Minute, "Fri, 31 Dec 9999 23:59:59 GMT": time.Hour, "1e300": time.Hour} {
+// Retry-After proves nothing, but delays the whole target, for up to an hour.
+func TestRetryAfterDelaysTarget(t *testing.T) {
+	for after, wait := range map[string]time.Duration{"120": 2 * time.Minute, "Fri, 31 Dec 9999 23:59:59 GMT": time.Hour, "1e300": time.Hour} {
 		runBubble(t, after, func(t *testing.T) {
 			svc := answering(reply(503, "", "Retry-After", after), reply(201, ""))
 			w := open(t, memstore.New(nil), "w", svc.target(receipt.Contract{}))
@@ -394,11 +394,11 @@ func TestRetryAfterPausesTarget(t *testing.T) {
 			require.Equal(t, "in doubt: transport", outcomeOf(err))
 			_, err = w.Do(t.Context(), "order", "charge", pay(1))
 			require.Equal(t, "unsent: throttled", outcomeOf(err))
-			time.Sleep(pause + 5*time.Second)
+			time.Sleep(wait + 5*time.Second)
 			require.Equal(t, "confirmed", recorded(t, w))
 			got := svc.received()
 			require.Len(t, got, 2)
-			require.GreaterOrEqual(t, got[1].at.Sub(got[0].at), pause)
+			require.GreaterOrEqual(t, got[1].at.Sub(got[0].at), wait)
 		})
 	}
 }
@@ -465,7 +465,7 @@ func TestDoUnauthorized(t *testing.T) {
 		target := accepting("new", &accepted).target(receipt.Contract{})
 		st := memstore.New(nil)
 		target.Auth = func(r *http.Request) error {
-			defer time.Sleep(200 * time.Millisecond) // the other mails find the target paused meanwhile
+			defer time.Sleep(200 * time.Millisecond) // the other mails find the target throttled meanwhile
 			return intentlog.Bearer(key.Load().(string))(r)
 		}
 		var w *worker.Worker

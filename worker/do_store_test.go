@@ -417,7 +417,7 @@ func TestDoAfterJobDeleted(t *testing.T) {
 	})
 }
 
-// A message is delivered twice. The first call pauses, while the second one finishes
+// A message is delivered twice. The first call stalls, while the second one finishes
 // the job and the job is deleted. The first call must not start the job again.
 func TestDoJobDeletedDuringCall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -446,7 +446,7 @@ func TestDoJobDeletedDuringCall(t *testing.T) {
 	})
 }
 
-// As above, but the first call pauses after it has read the job and found it empty.
+// As above, but the first call stalls after it has read the job and found it empty.
 func TestDoJobDeletedAfterRead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		svc := &fakeService{}
@@ -454,7 +454,7 @@ func TestDoJobDeletedAfterRead(t *testing.T) {
 		charge := pay(1)
 		charge.Expires = time.Now().Add(24 * time.Hour) // This makes the call begin with a read.
 
-		log := &pausingLoad{WorkerStore: st.Reopen(), pause: sync.OnceFunc(func() {
+		log := &hookedLoad{WorkerStore: st.Reopen(), afterLoad: sync.OnceFunc(func() {
 			time.Sleep(time.Hour)
 			_, err := open(t, st.Reopen(), "other", svc.target(receipt.Contract{})).Do(t.Context(), "order", "charge", charge)
 			require.NoError(t, err)
@@ -466,14 +466,14 @@ func TestDoJobDeletedAfterRead(t *testing.T) {
 	})
 }
 
-// pausingLoad is a log that calls pause after each Load.
-type pausingLoad struct {
+// hookedLoad is a log that calls afterLoad after each Load.
+type hookedLoad struct {
 	store.WorkerStore
-	pause func()
+	afterLoad func()
 }
 
-func (l *pausingLoad) Load(ctx context.Context, job string) (store.History, error) {
-	defer l.pause()
+func (l *hookedLoad) Load(ctx context.Context, job string) (store.History, error) {
+	defer l.afterLoad()
 	return l.WorkerStore.Load(ctx, job)
 }
 

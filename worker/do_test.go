@@ -603,7 +603,7 @@ func TestRunInvalidRequest(t *testing.T) {
 	})
 }
 
-// Failures of Auth don't count as failures of the service, which would pause the target.
+// Failures of Auth don't count as failures of the service, which would open its breaker.
 func TestDoAuthKeepsFailing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := open(t, memstore.New(nil), "w", intentlog.Target{Base: "https://bank.example", Auth: func(*http.Request) error { panic("no token") }})

@@ -25,7 +25,7 @@ import (
 // smtp.SendMail, every failure would need manual review. Here, only a missing reply to the final
 // dot does. To avoid that review too, set Target.InDoubt and Intent.Expires.
 //
-// Some providers also answer 5xx while your account is paused, which would reject every waiting
+// Some providers also answer 5xx while your account is suspended, which would reject every waiting
 // email. If yours does, recognize its message in byReply, and return ErrUnprocessed for it.
 func Example_smtp() {
 	ctx := context.Background()

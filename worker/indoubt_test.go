@@ -91,8 +91,8 @@ func TestAtLeastOnceSchedule(t *testing.T) {
 
 func TestAtLeastOnceObeysRetryAfter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		pause := reply(503, "", "Retry-After", "600")
-		svc := answering(pause, pause, reply(200, "{}"))
+		unavailable := reply(503, "", "Retry-After", "600")
+		svc := answering(unavailable, unavailable, reply(200, "{}"))
 		w := open(t, memstore.New(nil), "w", atLeastOnce(svc.target(receipt.Contract{})))
 		for range 25 {
 			_, _ = w.Do(t.Context(), "order", "charge", pay(1))

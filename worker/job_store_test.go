@@ -153,7 +153,7 @@ func TestDelayedClaimIsReleasedAfterSlowReads(t *testing.T) {
 		runBubble(t, delay.String(), func(t *testing.T) {
 			_, other, failNext := faultyPair(t)
 			recovers := time.Now().Add(5 * time.Minute)
-			slow := &pausingLoad{WorkerStore: other.Log(), pause: func() { time.Sleep(min(delay, time.Until(recovers))) }}
+			slow := &hookedLoad{WorkerStore: other.Log(), afterLoad: func() { time.Sleep(min(delay, time.Until(recovers))) }}
 			w := open(t, slow, "slow", (&fakeService{}).target(receipt.Contract{}))
 
 			failNext(appendFault{before: memstore.Late(58 * time.Second)})

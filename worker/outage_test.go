@@ -500,7 +500,7 @@ func TestOldBacklogIsRereadRarely(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var reads atomic.Int32
-		log := &pausingLoad{WorkerStore: memstore.New(nil), pause: func() { reads.Add(1) }}
+		log := &hookedLoad{WorkerStore: memstore.New(nil), afterLoad: func() { reads.Add(1) }}
 		svc := downBetween(time.Time{}, time.Now().Add(4*time.Hour), 503)
 		target := svc.target(receipt.Contract{})
 		target.Parallel = 1

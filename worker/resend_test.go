@@ -26,8 +26,8 @@ func lookupThatHangs(ctx context.Context, _ receipt.Request) (*receipt.Receipt, 
 	return nil, ctx.Err()
 }
 
-func lookupThrottledFor(pause time.Duration) receipt.Lookup {
-	return lookupThatReturns(&receipt.ResponseError{Err: receipt.ReasonThrottled, RetryAfter: pause})
+func lookupThrottledFor(retryAfter time.Duration) receipt.Lookup {
+	return lookupThatReturns(&receipt.ResponseError{Err: receipt.ReasonThrottled, RetryAfter: retryAfter})
 }
 
 func TestTimeOfFirstResend(t *testing.T) {

@@ -357,7 +357,7 @@ func backlog(t *testing.T, jobs int) *memstore.Store {
 	return st
 }
 
-func TestRunPause(t *testing.T) {
+func TestRunRetryAfter(t *testing.T) {
 	third := func(n int) *http.Response {
 		if n == 3 {
 			return respondWith(429, "Retry-After", "600.0", "")()
@@ -494,10 +494,10 @@ func (x *faultRun) intN(n int) int {
 	return x.rng.intN(n)
 }
 
-func (x *faultRun) pause() { time.Sleep(time.Duration(x.intN(300)) * time.Millisecond) }
+func (x *faultRun) sleep() { time.Sleep(time.Duration(x.intN(300)) * time.Millisecond) }
 
 func (x *faultRun) send(ctx context.Context, r receipt.Request) (*receipt.Receipt, error) {
-	x.pause()
+	x.sleep()
 	switch x.intN(6) {
 	case 0:
 		x.service.next(loseResponse)
@@ -511,7 +511,7 @@ func (x *faultRun) send(ctx context.Context, r receipt.Request) (*receipt.Receip
 	x.mu.Lock()
 	x.requests[r.Key] = append(x.requests[r.Key], fmt.Sprintf("%s attempt %d: %d -> %d, %v, %v", time.Now().Format("05.000"), r.Attempt, before, x.service.effectCount(r.Key), err, ctx.Err()))
 	x.mu.Unlock()
-	x.pause()
+	x.sleep()
 	return got, err
 }
 
@@ -526,7 +526,7 @@ func (x *faultRun) log() store.WorkerStore {
 			_ = do()
 			return errReset
 		case 3, 4:
-			x.pause()
+			x.sleep()
 		}
 		return do()
 	})
@@ -551,7 +551,7 @@ func (x *faultRun) run(most int) {
 				for range 4 {
 					callers.Go(func() {
 						for range 4 {
-							x.pause()
+							x.sleep()
 							x.call(w)
 						}
 					})
@@ -600,7 +600,7 @@ func (x *faultRun) call(w *worker.Worker) {
 	case 4:
 		_ = w.Job(ctx, id+"-long", func(ctx context.Context, j *worker.Job) error {
 			for i := range 3 {
-				if _, err := worker.Compute(ctx, j, fmt.Sprint(i), func(context.Context) (int, error) { x.pause(); return i, nil }); err != nil {
+				if _, err := worker.Compute(ctx, j, fmt.Sprint(i), func(context.Context) (int, error) { x.sleep(); return i, nil }); err != nil {
 					return err
 				}
 				if _, err := j.Do(ctx, fmt.Sprint("step-", i), pay(i)); err != nil {

@@ -321,7 +321,7 @@ func TestLimitsSharedRetryAfter(t *testing.T) {
 			time.Sleep(15 * time.Minute)
 			groups, err := st.Count(t.Context(), store.Filter{})
 			require.NoError(t, err)
-			require.Empty(t, groups, "all jobs finish soon after the pause")
+			require.Empty(t, groups, "all jobs finish soon after the service recovers")
 		})
 	}
 }

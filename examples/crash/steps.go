@@ -163,7 +163,7 @@ func raceTwoWorkers(ctx context.Context, s *supervisor) error {
 	return s.awaitDecision(ctx, workers...)
 }
 
-// freezeWorker freezes a worker at the given moment, as a long pause of its machine would. Another
+// freezeWorker freezes a worker at the given moment, as a long stall of its machine would. Another
 // worker takes over the job and finishes it, and then the first one wakes up.
 //
 // The message that is blocked at the barrier is normally delivered before the takeover. With

@@ -57,7 +57,7 @@ func openLab(ctx context.Context, v flinktest.Version, lake bool) (_ *lab, err e
 		"kv.snapshot.interval": "1s",
 		// Make segments fill up and move to remote storage quickly, too.
 		"log.segment.file-size": "1mb", "remote.log.task-interval-duration": "1s",
-		// No server is killed here, so a long pause on a busy machine is not a failure.
+		// No server is killed here, so a long stall on a busy machine is not a failure.
 		"zookeeper.client.session-timeout": "20s",
 	}})
 	err = errors.Join(err, <-started)

@@ -12,7 +12,7 @@
 // reason, always connect to a single primary, never to a replica.
 //
 // It works only with package recovery, and not with a Worker, the console or intentctl. To close a
-// hold (an action that is paused because its outcome is unknown), call recovery.Resolve. There is
+// hold (an action that waits because its outcome is unknown), call recovery.Resolve. There is
 // no retention either, so the tables grow forever.
 //
 // # Damaged jobs

@@ -66,14 +66,14 @@ func TestServeReplicasKilled(t *testing.T) {
 	database := server.URL("postgres")
 	require.NoError(t, migrate(t.Context(), database))
 	fakes := newFakeServices()
-	fakes.pause = func() { <-time.After(time.Duration(rand.IntN(30)) * time.Millisecond) }
+	fakes.delay = func() { <-time.After(time.Duration(rand.IntN(30)) * time.Millisecond) }
 	sending := make(chan string)
 	fakes.onEmail = func(replica, to string) (delivered bool) {
 		select {
 		case sending <- replica: // kill this replica, if the next kill is due
 		default:
 		}
-		fakes.pause()
+		fakes.delay()
 		return to != "order-0" && rand.IntN(20) > 0
 	}
 	services := httptest.NewServer(fakes)

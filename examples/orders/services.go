@@ -10,7 +10,7 @@ import (
 // fakeServices implements the payment service and the mail server, and counts charges and emails.
 type fakeServices struct {
 	onEmail func(replica, to string) (delivered bool) // reports whether to deliver an email; may be nil
-	pause   func()                                    // called before and after each effect; may be nil
+	delay   func()                                    // called before and after each effect; may be nil
 
 	// mu guards the fields below.
 	mu      sync.Mutex
@@ -28,9 +28,9 @@ func (f *fakeServices) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	mux := http.NewServeMux()
 	mux.HandleFunc("POST /payments/{replica}/charges", f.charge)
 	mux.HandleFunc("POST /mail/{replica}/messages", f.mail)
-	if f.pause != nil {
-		f.pause()
-		defer f.pause()
+	if f.delay != nil {
+		f.delay()
+		defer f.delay()
 	}
 	mux.ServeHTTP(w, r)
 }

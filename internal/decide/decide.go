@@ -34,9 +34,9 @@ type Facts struct {
 	Response *Result   // the result of the caller's last request; nil if it sent none
 	Lookup   *Result   // the result of a lookup since that request; nil if there was none
 	AskedAt  time.Time // a lower bound for the start of that lookup, or else for the current time, by the store's clock
-	// IgnoresPause is set for an SDK that has seen the service's Retry-After, and follows it
+	// IgnoresRetryAfter is set for an SDK that has seen the service's Retry-After, and follows it
 	// itself.
-	IgnoresPause bool
+	IgnoresRetryAfter bool
 
 	// Now is an upper bound for the current time by the store's clock. If that clock was set back,
 	// LocalNow is the time by the caller's own clock; otherwise it is zero.
@@ -97,8 +97,10 @@ type Step struct {
 	Manual   bool          // only an operator can resolve the hold, so there is no next check
 	Wait     time.Duration // until the next check
 	Resolve  string        // how InDoubt resolves the hold immediately: history.Retry, history.GiveUp or ""
-	Paused   bool          // a request would be safe, but the service has asked to wait until the next check
 
+	// AwaitsRetryAfter reports, for Hold, that a request would be safe, but the service has asked to
+	// wait until the next check.
+	AwaitsRetryAfter bool
 	// LeftSandbox reports, for Hold, that the cause is [ErrLeftSandbox].
 	LeftSandbox bool
 	// Unjudged is, for Hold, the digest of the report that [UnjudgedReport] was given.
@@ -123,8 +125,8 @@ func Next(f Facts) Step {
 	}
 
 	step := f.next()
-	if step.Verb == Send && f.pauseLeft() > 0 {
-		return f.whilePaused()
+	if step.Verb == Send && f.retryAfterLeft() > 0 {
+		return f.awaitRetryAfter()
 	}
 	return f.addFailures(step)
 }

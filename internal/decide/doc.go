@@ -15,7 +15,7 @@
 //
 //   - requests.go, for what is known about the action's requests;
 //   - evidence.go, which weighs what the service says about their objects;
-//   - hold.go and pause.go, for the reason of a hold and the time of its next check;
+//   - hold.go and retryafter.go, for the reason of a hold and the time of its next check;
 //   - throttle.go, for a service whose rate limit counts lookups too;
 //   - unexpected.go, for a response that the contract doesn't describe;
 //   - indoubt.go, for what happens if no retry is known to be safe.

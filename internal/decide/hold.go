@@ -171,7 +171,7 @@ func (f Facts) holdWait(reason receipt.Reason) time.Duration {
 		wait = min(wait, max(left/2, first))
 	}
 
-	wait = max(f.jitter(wait), f.lookupPause())
+	wait = max(f.jitter(wait), f.lookupRetryAfter())
 	if f.Response != nil {
 		wait = max(wait, f.Response.RetryAfter)
 	}

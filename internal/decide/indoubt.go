@@ -68,7 +68,7 @@ func (f Facts) stuck(reason receipt.Reason) Step {
 
 // resend holds an action until it is time for its next resend, and then allows that.
 func (f Facts) resend() Step {
-	wait := max(f.scheduledWait(), f.PauseToRecord())
+	wait := max(f.scheduledWait(), f.RetryAfterToRecord())
 	maxJitter := time.Minute
 	if wait == 0 && f.HasLookup {
 		wait = f.untilLastChance(f.delayForLookup())

@@ -47,7 +47,7 @@ func (f Facts) HoldAfterStop(stop Step) history.Hold {
 	}
 
 	h.Manual = last.Manual
-	h.RetryAfterMS = f.pauseLeft().Milliseconds()
+	h.RetryAfterMS = f.retryAfterLeft().Milliseconds()
 	h.ResponseDoc = last.ResponseDoc
 
 	// These two decide what a later lookup can prove.

@@ -51,7 +51,7 @@ type Result struct {
 	Unredacted *receipt.Response
 
 	Response   receipt.Response // the service's response; zero if there was none
-	RetryAfter time.Duration    // the pause that the service asked for
+	RetryAfter time.Duration    // the wait that the service asked for
 	Stored     bool             // for Rejected: the service stores this response under the key, if it replays any
 
 	// SafeText is the part of Response whose links Message doesn't hide. It may be empty.

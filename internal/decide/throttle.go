@@ -17,9 +17,9 @@ import (
 // be turned away again, until the key expired.
 //
 // This only skips the lookup. The request must still be safe for one of the usual reasons. If it
-// won't be by the end of the pause, a lookup is the only way left to learn the outcome.
+// won't be by the end of the Retry-After, a lookup is the only way left to learn the outcome.
 func (f Facts) resumesRetry() bool {
-	staysSafe := f.Terms.Repeatable || f.KeyLeft() > f.pauseLeft()
+	staysSafe := f.Terms.Repeatable || f.KeyLeft() > f.retryAfterLeft()
 	return f.Action.Throttled && !f.mayBeSending() && !f.Expired() && staysSafe && !f.settledSinceHold() && !f.isLookupDue()
 }
 
@@ -80,20 +80,20 @@ func (f Facts) IsStaleReview(step Step) bool {
 	return isNewReview && isLate && f.requestAge() <= lookupOutageWait
 }
 
-// lookupPause returns how long a throttled lookup delays the action's next check.
-func (f Facts) lookupPause() time.Duration {
+// lookupRetryAfter returns how long a throttled lookup delays the action's next check.
+func (f Facts) lookupRetryAfter() time.Duration {
 	if !f.Lookup.isThrottled() {
 		return 0
 	}
 	return f.LeaveTimeForRetry(f.Lookup.RetryAfter)
 }
 
-// LeaveTimeForRetry shortens a pause to half the time until the key or the intent expires.
-func (f Facts) LeaveTimeForRetry(pause time.Duration) time.Duration {
+// LeaveTimeForRetry shortens a wait to half the time until the key or the intent expires.
+func (f Facts) LeaveTimeForRetry(wait time.Duration) time.Duration {
 	for _, left := range []time.Duration{f.KeyLeft(), f.Expires.Sub(f.Now)} {
 		if left > 0 {
-			pause = min(pause, left/2)
+			wait = min(wait, left/2)
 		}
 	}
-	return pause
+	return wait
 }

@@ -23,7 +23,7 @@ type Request struct {
 	Client          *httpcall.Client // the SDK that waits for the response; may be nil
 	Invalid         error            // why the SDK's request can't be recorded; wraps [intent.ErrInvalid]
 	// IsSDKRetry reports that the service has already responded to the SDK within this Worker.Call.
-	// The SDK follows its own backoff then, so the target's pause and breaker don't apply.
+	// The SDK follows its own backoff then, so the target's Retry-After and breaker don't apply.
 	IsSDKRetry bool
 	// WasRecorded reports that an earlier attempt of this Worker.Call saw the action in the log. If
 	// it is missing now, its job was deleted while the SDK was backing off.

@@ -236,8 +236,8 @@ func (j *journal) deletedError() error {
 func (j *journal) await(ctx context.Context) error {
 	head := j.state.Head
 	begun := time.Now()
-	for pause := minBackoff / 5; elapsed(begun) < maxOtherWorker; pause = min(2*pause, maxBackoff/2) {
-		if err := j.engine.sleep(ctx, backoff.Jitter(pause), nil); err != nil {
+	for wait := minBackoff / 5; elapsed(begun) < maxOtherWorker; wait = min(2*wait, maxBackoff/2) {
+		if err := j.engine.sleep(ctx, backoff.Jitter(wait), nil); err != nil {
 			return err
 		}
 

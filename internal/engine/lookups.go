@@ -53,7 +53,7 @@ func (l *Lookups) ask(ctx context.Context, s *resolver, a *history.Action) (fail
 	ranOut := s.lookUp(ctx, a, l.timeout, "Options.LookupTimeout")
 	timedOut := ranOut || isTimeout(s.lookup.Err)
 
-	// A shorter pause may well be over before the next lookup.
+	// A shorter Retry-After may well be over before the next lookup.
 	l.note(s.req.Target, s.lookup.Reason, s.lookup.Failed() && (timedOut || s.lookup.RetryAfter > time.Second))
 
 	switch status := s.lookup.Response.StatusCode; {

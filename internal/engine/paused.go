@@ -28,7 +28,7 @@ var errPaused = errors.New("the target is paused")
 // waitsForResume reports whether a pause puts a step off.
 func waitsForResume(next decide.Step) bool {
 	isNewUnknownTarget := next.Verb == decide.Hold && next.Reason == receipt.ReasonUnknownTarget && !next.Recorded
-	return next.Verb == decide.Send || next.Resolve == history.Retry || next.Paused || isNewUnknownTarget
+	return next.Verb == decide.Send || next.Resolve == history.Retry || next.AwaitsRetryAfter || isNewUnknownTarget
 }
 
 // heedPause returns nil if the action's target isn't paused, or if the call is interrupted, which the

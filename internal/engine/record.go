@@ -142,7 +142,7 @@ func (s *resolver) eventsOf(a *history.Action, step decide.Step) []event {
 		a.OmitRepeatedBody(&h)
 	}
 	h.WaitMS = ceilMillis(step.Wait)
-	h.RetryAfterMS = ceilMillis(f.PauseToRecord())
+	h.RetryAfterMS = ceilMillis(f.RetryAfterToRecord())
 	if f.Terms != s.req.Terms {
 		h.Terms = &f.Terms
 	}

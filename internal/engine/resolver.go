@@ -302,7 +302,7 @@ func (s *resolver) facts(a *history.Action) decide.Facts {
 	f := decide.Facts{
 		Action: a, Expires: s.req.Expires, Terms: s.svc.terms(a, s.req), NoTarget: s.noTarget, PendingLimit: defaultPendingLimit,
 		Unused: s.journal.hasUnusedGrant(a), Response: s.response, Lookup: s.lookup, AskedAt: s.askedAt,
-		Now: s.journal.clock.latest(), Jitter: rand.Float64(), IgnoresPause: s.isSDKRetry,
+		Now: s.journal.clock.latest(), Jitter: rand.Float64(), IgnoresRetryAfter: s.isSDKRetry,
 		JobDisputed: s.journal.state.Disputed() != nil, OthersMayLookUp: s.engine.Options.Incarnation == "",
 	}
 

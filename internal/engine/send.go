@@ -173,7 +173,7 @@ func (s *resolver) checkReady(ctx context.Context, permit *limit.Permit) (notSen
 
 	notSent = s.svc.checkReady(ctx)
 	switch {
-	case isNotReady(notSent): // This isn't an outage of the host, because the check may only be pausing one tenant.
+	case isNotReady(notSent): // This isn't an outage of the host, because the check may be failing for only one tenant.
 		return notSent, limit.Result{Failure: notSent.Reason, NotReady: notSent.Message(), RetryableFor: receipt.Forever}
 	case notSent != nil:
 		return notSent, limit.Result{}

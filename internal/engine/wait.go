@@ -37,7 +37,7 @@ type attempts struct {
 	throttled       int // requests that a rate limit has turned away
 	reauthenticated bool
 	wasThrottled    bool // that happened in the last call before this one
-	hadRetryAfter   bool // a response has asked for a pause, which may not be recorded
+	hadRetryAfter   bool // a response had a Retry-After, which may not be recorded
 }
 
 // noteAttempt counts a request, and decides whether the next one must back off.
@@ -120,11 +120,11 @@ func (s *resolver) backOff(ctx context.Context, a *history.Action) (done bool, e
 }
 
 // awaitHold waits out a hold that only needs a little time, and reports whether it did.
-// That is so while the service is still processing the request, or has asked for a pause.
+// That is so while the service is still processing the request, or has sent a Retry-After.
 func (s *resolver) awaitHold(ctx context.Context, hold decide.Step) bool {
 	var cause *decide.Result
 	switch {
-	case hold.Paused && s.client == nil: // An SDK gets the recorded response, and waits by itself.
+	case hold.AwaitsRetryAfter && s.client == nil: // An SDK gets the recorded response, and waits by itself.
 		cause = &decide.Result{Reason: receipt.ReasonThrottled, RetryAfter: hold.Wait}
 	case hold.Reason == receipt.ReasonInFlight && s.lookup.Is(decide.InFlight):
 		cause = s.lookup
@@ -158,7 +158,7 @@ func (s *resolver) backoffFor(cause *decide.Result) time.Duration {
 
 // mayWait reports whether the call has time for a wait. It should return the action's state
 // before the caller's deadline, and it waits for maxBusy in total. A caller with a deadline also
-// waits out a longer pause that the service asked for.
+// waits out a longer Retry-After.
 func (s *resolver) mayWait(ctx context.Context, wait time.Duration, cause *decide.Result) bool {
 	deadline, hasDeadline := ctx.Deadline()
 	if s.role == forRun || (hasDeadline && time.Until(deadline) <= wait+wait/4) {
@@ -166,8 +166,8 @@ func (s *resolver) mayWait(ctx context.Context, wait time.Duration, cause *decid
 	}
 
 	delay := delayOf(cause)
-	isPause := cause.RetryAfter > 0 || (delay != nil && delay.Closed == nil)
-	return (hasDeadline && isPause) || elapsed(s.begun)+wait <= maxBusy
+	isRetryAfter := cause.RetryAfter > 0 || (delay != nil && delay.Closed == nil)
+	return (hasDeadline && isRetryAfter) || elapsed(s.begun)+wait <= maxBusy
 }
 
 // delayOf returns the limiter's refusal behind a result, or nil if the result has another cause.

@@ -205,7 +205,7 @@ func (c *Client) retryDuringCreation(ctx context.Context, request func() error) 
 		if CodeOf(err) != wire.Code_UNKNOWN_SERVER_ERROR || ctx.Err() != nil || time.Now().After(giveUpAt) {
 			return err
 		}
-		if pause(ctx, n) != nil {
+		if backOff(ctx, n) != nil {
 			return fmt.Errorf("%w: %w", ctx.Err(), err)
 		}
 	}
@@ -424,15 +424,15 @@ func (c *Client) retry(ctx context.Context, attempt func(context.Context) error)
 			failure = err
 			c.opts.Logger.DebugContext(ctx, "retrying a request to Fluss", "attempt", n+1, "error", err)
 		}
-		if pause(ctx, n) != nil {
+		if backOff(ctx, n) != nil {
 			return fmt.Errorf("%w: %w", ctx.Err(), cmp.Or(failure, err))
 		}
 	}
 }
 
-// pause waits after a failed attempt, for 10 ms at first and up to a second later on. Jitter keeps
-// clients from all retrying at the same time.
-func pause(ctx context.Context, attempt int) error {
+// backOff waits after a failed attempt, for 10 ms at first and up to a second later on. Jitter
+// keeps clients from all retrying at the same time.
+func backOff(ctx context.Context, attempt int) error {
 	d := min(10*time.Millisecond<<min(attempt, 10), time.Second)
 	select {
 	case <-time.After(d/2 + rand.N(d/2)):

@@ -117,7 +117,7 @@ func (t *Table) fetch(ctx context.Context, l leader, offset int64, size int32) (
 		case attempt == 3: // a server can briefly report this while it moves segments
 			return nil, 0, fmt.Errorf("%w: offset %d is beyond its end", ErrRegressed, offset)
 		}
-		if err := pause(ctx, attempt+1); err != nil {
+		if err := backOff(ctx, attempt+1); err != nil {
 			return nil, 0, err
 		}
 	}
@@ -392,7 +392,7 @@ const maxIdle = time.Second
 
 // verify returns [ErrRegressed] if a leader lacks the last seen batch. A log loses records only
 // if its leader changes or restarts, so verify sends a request only for a new connection or
-// epoch, and after a pause.
+// epoch, and after an idle period.
 func (t *Table) verify(ctx context.Context, l leader) error {
 	s := &t.seen[l.bucket]
 	s.mu.Lock()

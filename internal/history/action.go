@@ -91,7 +91,7 @@ type Action struct {
 	// ReasonMS is when Hold got its reason. Unlike HeldMS, it stays the same if the next hold
 	// repeats that reason.
 	ReasonMS int64
-	// HadRetryAfter reports that one of the holds has recorded a pause that the service asked for.
+	// HadRetryAfter reports that one of the holds has recorded the service's Retry-After.
 	HadRetryAfter bool
 	// Throttled reports that the last hold is for a request that got status 429, 503 or 403, and
 	// that Sent hasn't grown since.

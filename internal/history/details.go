@@ -88,7 +88,7 @@ type Hold struct {
 	// it again after WaitMS.
 	Manual bool  `json:"manual,omitempty"`
 	WaitMS int64 `json:"wait_ms,omitempty"`
-	// RetryAfterMS is the pause that the service asked for, counted from this event.
+	// RetryAfterMS is the wait that the service asked for, counted from this event.
 	RetryAfterMS int64 `json:"retry_after_ms,omitempty"`
 	// Terms are the terms that the worker applied, if its contract was weaker than the recorded
 	// one. Readers without a contract use them. Their KeyHeader differs from the recorded one only

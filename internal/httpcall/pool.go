@@ -162,9 +162,10 @@ func (t *burstTable) join(key burstKey) (*burst, *http.Transport) {
 		return nil, nil
 	}
 
-	// After a pause the clone has no connections to lose, and the program may have changed the base.
-	hasPaused := b.inFlight == 0 && now.Sub(b.usedAt) > burstIdleTime
-	if hasPaused || now.Sub(b.clonedAt) > cloneTime {
+	// After an idle period the clone has no connections to lose, and the program may have changed
+	// the base.
+	wasIdle := b.inFlight == 0 && now.Sub(b.usedAt) > burstIdleTime
+	if wasIdle || now.Sub(b.clonedAt) > cloneTime {
 		if b.clone != nil {
 			go b.clone.CloseIdleConnections() // The busy ones follow when their responses are read.
 		}

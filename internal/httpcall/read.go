@@ -185,7 +185,7 @@ func (r *responseReader) Write(p []byte) (int, error) {
 	}
 
 	// Time spent waiting for a slow SDK must not count as the service being idle.
-	r.timer.pause()
+	r.timer.suspend()
 	isRead := r.pipe != nil && r.pipe.write(p)
 	r.timer.reset()
 
@@ -260,7 +260,7 @@ func (t *idleTimer) cause(err error) error {
 
 func (t *idleTimer) reset()                  { t.idle.Reset(t.limit) }
 func (t *idleTimer) resetTo(d time.Duration) { t.idle.Reset(d) }
-func (t *idleTimer) pause()                  { t.idle.Stop() }
+func (t *idleTimer) suspend()                { t.idle.Stop() }
 
 func (t *idleTimer) stop() {
 	t.idle.Stop()

@@ -4,7 +4,7 @@
 //
 //   - The target's quota, which limits concurrent requests and requests per second (quota.go,
 //     slots.go, line.go). Run takes only as many jobs as that can start soon (window.go).
-//   - A pause that the service asked for with Retry-After. It covers the whole target, and all
+//   - A wait that the service asked for with Retry-After. It covers the whole target, and all
 //     workers observe it (limiter.go).
 //   - A circuit breaker, which opens when the requests to one endpoint keep failing (breaker.go).
 //     Each worker has its own, because another may have newer credentials or a better network.
@@ -83,7 +83,7 @@ func (s *Set) target(l *Limiter) *target {
 
 	wasShared := t.isShared()
 
-	// FindTarget may return other settings at any time. A pause and the breakers outlast that.
+	// FindTarget may return other settings at any time. A Retry-After and the breakers outlast that.
 	if t.quota == nil || t.config != l.config {
 		t.config = l.config
 		t.quota = newQuota(l.config)
@@ -102,7 +102,7 @@ func (s *Set) target(l *Limiter) *target {
 func (s *Set) forgetUnused() {
 	maps.DeleteFunc(s.targets, func(_ string, t *target) bool {
 		t.breakers.forgetUnused()
-		isIdle := t.permits == 0 && len(t.breakers.failing) == 0 && t.pauseLeft() == 0
+		isIdle := t.permits == 0 && len(t.breakers.failing) == 0 && t.retryAfterLeft() == 0
 		return isIdle && time.Since(t.used) > forgetAfter
 	})
 

@@ -165,7 +165,7 @@ func TestSharedBreaker(t *testing.T) {
 	})
 }
 
-func TestPauseIsSharedAndNeverShortened(t *testing.T) {
+func TestRetryAfterIsSharedAndNeverShortened(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		set := newTestSet()
 		l := set.Limiter("bank", Config{})
@@ -187,14 +187,14 @@ func TestUnusedTargetsAreForgotten(t *testing.T) {
 			send(t, set.Limiter(fmt.Sprint("tenant-", i), Config{PerSecond: 10, Host: fmt.Sprint(i)}), 1, post("/a"), answered)
 		}
 		send(t, set.Limiter("failing", Config{Host: "bank.example"}), defaultThreshold, post("/a"), failed)
-		send(t, set.Limiter("paused", Config{}), 1, post("/a"), Result{RetryAfter: time.Hour})
+		send(t, set.Limiter("throttled", Config{}), 1, post("/a"), Result{RetryAfter: time.Hour})
 		inFlight, err := set.Limiter("slow", Config{}).Acquire(t.Context(), post("/a"))
 		require.NoError(t, err)
 
 		time.Sleep(forgetAfter + time.Minute)
 		set.Note()
 		require.Len(t, set.targets, 2)
-		require.NotZero(t, delayOf(t, set.Limiter("paused", Config{}), post("/a")))
+		require.NotZero(t, delayOf(t, set.Limiter("throttled", Config{}), post("/a")))
 
 		inFlight.Release(answered)
 		time.Sleep(time.Hour)

@@ -21,7 +21,7 @@ type target struct {
 	quota    *quota
 	breakers breakers
 
-	pausedUntil time.Time // the end of the longest pause that any worker has begun
+	retryAfterEnd time.Time // of the longest Retry-After that any worker has received
 
 	used      time.Time // when a request or a lookup last asked for admission
 	throttled time.Time // when a request last ran into the service's rate limit
@@ -39,7 +39,7 @@ type Request struct {
 	// ones.
 	SafeRetry bool
 	// SDKRetry marks the retry of an SDK that has seen the service's response and follows its own
-	// backoff. It ignores both the breaker and the pause.
+	// backoff. It ignores both the breaker and the target's Retry-After.
 	SDKRetry bool
 	// Backlog marks a request of Run, for which no caller is waiting.
 	Backlog bool
@@ -51,7 +51,7 @@ type Request struct {
 	// manual review.
 	FirstOfCall bool
 	// HadRetryAfter marks a request whose action was asked to wait before. Another Retry-After is
-	// probably about that action alone, so it doesn't pause the target unless the request is a
+	// probably about that action alone, so it doesn't delay the target unless the request is a
 	// probe.
 	HadRetryAfter bool
 }
@@ -69,8 +69,8 @@ type DelayError struct {
 
 func (e *DelayError) Error() string { return e.text }
 
-// Acquire waits for the target's quota and returns a permit for one request. If the target is
-// paused or a breaker of the endpoint is open, Acquire doesn't wait, and returns a [DelayError].
+// Acquire waits for the target's quota and returns a permit for one request. During a Retry-After,
+// or if a breaker of the endpoint is open, Acquire doesn't wait, and returns a [DelayError].
 func (l *Limiter) Acquire(ctx context.Context, req Request) (*Permit, error) {
 	if l == nil {
 		return nil, nil
@@ -155,8 +155,8 @@ func (p *Permit) admit() error {
 	return nil
 }
 
-// Renew admits the request again after a delay, in which the service may have failed or asked for a
-// pause. It returns a [DelayError] if so. A probe keeps its turn. p may be nil.
+// Renew admits the request again after a delay, in which the service may have failed or sent a
+// Retry-After. It returns a [DelayError] if so. A probe keeps its turn. p may be nil.
 func (p *Permit) Renew() error {
 	if p == nil || len(p.probes) > 0 {
 		return nil
@@ -174,11 +174,11 @@ func (p *Permit) Use() {
 
 // delay returns the first reason why the request may not be sent now, or nil.
 func (p *Permit) delay() *DelayError {
-	if left := p.target.pauseLeft(); left > 0 && !p.request.SDKRetry {
+	if left := p.target.retryAfterLeft(); left > 0 && !p.request.SDKRetry {
 		return &DelayError{
 			Reason: receipt.ReasonThrottled,
 			Wait:   left,
-			text:   fmt.Sprintf("not sent: the service asked for a pause, which ends in %s", left.Round(time.Millisecond)),
+			text:   fmt.Sprintf("not sent: the service asked to wait for another %s", left.Round(time.Millisecond)),
 		}
 	}
 
@@ -235,7 +235,7 @@ type Result struct {
 	NotReady string
 	// RetryableFor is how long the failed request can be sent again without manual review.
 	RetryableFor time.Duration
-	// RetryAfter is the pause that the service asked for.
+	// RetryAfter is the wait that the service asked for.
 	RetryAfter time.Duration
 }
 
@@ -274,7 +274,7 @@ func (p *Permit) note(result Result) (changed []Breaker) {
 
 	t := p.target
 	t.permits--
-	t.pauseUntil(time.Now().Add(result.RetryAfter))
+	t.extendRetryAfter(time.Now().Add(result.RetryAfter))
 	switch {
 	case result.IsRateLimit:
 		t.throttled = time.Now()
@@ -309,11 +309,11 @@ func (p *Permit) note(result Result) (changed []Breaker) {
 	return changed
 }
 
-// pauseUntil extends the target's pause. Nothing ever shortens it.
-func (t *target) pauseUntil(end time.Time) {
-	if end.After(t.pausedUntil) {
-		t.pausedUntil = end
+// extendRetryAfter delays the target's requests until end. Nothing ever shortens that wait.
+func (t *target) extendRetryAfter(end time.Time) {
+	if end.After(t.retryAfterEnd) {
+		t.retryAfterEnd = end
 	}
 }
 
-func (t *target) pauseLeft() time.Duration { return max(time.Until(t.pausedUntil), 0) }
+func (t *target) retryAfterLeft() time.Duration { return max(time.Until(t.retryAfterEnd), 0) }

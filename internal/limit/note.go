@@ -15,8 +15,8 @@ import (
 // note is what a worker reports with each heartbeat. It is stored as JSON, and workers of different
 // versions read each other's notes, so the keys must not change.
 type note struct {
-	// Targets lists the targets whose quota the worker shares, and those that are paused. The value
-	// is the time left in the pause, in milliseconds.
+	// Targets lists the targets whose quota the worker shares, and those with a Retry-After. The value
+	// is the time left of that wait, in milliseconds.
 	Targets map[string]int64 `json:"targets,omitempty"`
 	// More has the [hashOf] each shared target that doesn't fit in Targets.
 	More     []byte        `json:"more,omitempty"`
@@ -65,8 +65,8 @@ func hashOf(target string) targetHash {
 
 // usage is how the other workers use a target.
 type usage struct {
-	workers     int
-	pausedUntil time.Time
+	workers       int
+	retryAfterEnd time.Time
 }
 
 // Note returns this worker's note. Since it is called at regular intervals, it also drops the state
@@ -78,7 +78,7 @@ func (s *Set) Note() string {
 
 	n := note{Targets: map[string]int64{}, Alerts: s.alerters > 0}
 	for name, t := range s.targets {
-		if left := t.pauseLeft(); left > 0 || t.isShared() {
+		if left := t.retryAfterLeft(); left > 0 || t.isShared() {
 			n.Targets[name] = left.Milliseconds()
 		}
 	}
@@ -135,7 +135,7 @@ func Alerts(worker store.Incarnation) bool {
 }
 
 // ApplyNotes takes the notes of the other running workers. This worker reduces its quotas to an
-// equal share, and observes their pauses.
+// equal share, and observes their Retry-After waits.
 func (s *Set) ApplyNotes(others []store.Incarnation) {
 	reported := readNotes(others)
 
@@ -155,7 +155,7 @@ func (t *target) isShared() bool {
 }
 
 func (t *target) share(others usage) {
-	t.pauseUntil(others.pausedUntil)
+	t.extendRetryAfter(others.retryAfterEnd)
 	t.quota.divide(others.workers + 1)
 }
 
@@ -175,8 +175,8 @@ func readNotes(workers []store.Incarnation) fleet {
 			u := f.targets[name]
 			u.workers++
 			end := time.Now().Add(time.Duration(leftMS)*time.Millisecond - worker.Silent)
-			if end.After(u.pausedUntil) {
-				u.pausedUntil = end
+			if end.After(u.retryAfterEnd) {
+				u.retryAfterEnd = end
 			}
 			f.targets[name] = u
 		}

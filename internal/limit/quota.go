@@ -82,7 +82,7 @@ func (q *quota) acquire(ctx context.Context, isScheduled bool) (got allotment, e
 }
 
 // awaitFirst lets the first request go alone, and makes the others wait for its result for up to a
-// second. If the service asks for a pause, they need not be sent.
+// second. If the service sends a Retry-After, they need not be sent.
 func (q *quota) awaitFirst(ctx context.Context) {
 	isFirst := !q.firstBegun.Swap(true)
 	if isFirst {

@@ -126,10 +126,10 @@ func (r *Runner) resume(ctx context.Context) {
 // expire deletes the jobs that are older than Retention, in small batches. To avoid slowing down
 // appends, it works only about 5% of the time, unless it has fallen behind.
 func (r *Runner) expire(ctx context.Context) {
-	const restFactor = 20 // pause after a step, as a multiple of its duration
+	const restFactor = 20 // wait after a step, as a multiple of its duration
 	interval := min(max(r.Retention/20, time.Second), 10*time.Minute)
 	maxLag := max(r.Retention/8, 5*time.Second)
-	for pause, caughtUp := interval, time.Now(); backoff.Sleep(ctx, backoff.Jitter(pause)) == nil; {
+	for wait, caughtUp := interval, time.Now(); backoff.Sleep(ctx, backoff.Jitter(wait)) == nil; {
 		begun := time.Now()
 		deleted, err := r.Log.Expire(ctx, r.Retention)
 		if err == nil {
@@ -142,14 +142,14 @@ func (r *Runner) expire(ctx context.Context) {
 			return
 		case err != nil && ctx.Err() == nil:
 			r.failures.expiry.Failed(ctx, "", "error", err)
-			pause = interval
+			wait = interval
 		case deleted == 0:
-			pause = interval
+			wait = interval
 			caughtUp = time.Now()
 		case time.Since(caughtUp) > maxLag:
-			pause = time.Millisecond
+			wait = time.Millisecond
 		default:
-			pause = min(max(restFactor*time.Since(begun), time.Millisecond), interval)
+			wait = min(max(restFactor*time.Since(begun), time.Millisecond), interval)
 		}
 	}
 }

@@ -135,8 +135,8 @@ func SQSFIFO() receipt.Contract {
 // https://email.eu-west-1.amazonaws.com, and Target.Auth to a function that
 // [signs requests]. Paths must begin with /v2/email/.
 //
-// A receipt means that SES has accepted the email, not that it was delivered. While sending is
-// paused or the account is suspended, emails stay unsent and recovery keeps retrying them; set
+// A receipt means that SES has accepted the email, not that it was delivered. While SES has
+// suspended sending or the account, emails stay unsent and recovery keeps retrying them; set
 // Intent.Expires on those that must not be sent late. An email with an unverified address or MAIL
 // FROM domain is held with [receipt.ReasonForbidden]. A SendBulkEmail request with a failed entry
 // needs manual review too.
@@ -180,7 +180,7 @@ func (e sesBulkEntry) isPermitted() bool {
 	return e.Status != "MAIL_FROM_DOMAIN_NOT_VERIFIED" && (e.Status != "MESSAGE_REJECTED" || !strings.Contains(e.Error, sesUnverified))
 }
 
-var sesPausedMessages = []string{"Sending paused", "Sending suspended", "sending is disabled"}
+var sesSuspendedMessages = []string{"Sending paused", "Sending suspended", "sending is disabled"}
 
 func checkSES(r receipt.Request) error {
 	if !strings.HasPrefix(r.Intent.Path, "/v2/email/") {
@@ -202,7 +202,7 @@ func parseSESResponse(_ receipt.Request, resp receipt.Response) (*receipt.Receip
 
 	// SES uses MessageRejected for problems with the account too, and only its message shows which.
 	err := judgeAWSError(resp, sesErrors)
-	if message := httpbody.Message(resp.Body); errors.Is(err, receipt.ErrRejected) && containsAny(message, sesPausedMessages) {
+	if message := httpbody.Message(resp.Body); errors.Is(err, receipt.ErrRejected) && containsAny(message, sesSuspendedMessages) {
 		return nil, unprocessed(receipt.ReasonThrottled, message)
 	}
 	return nil, err

@@ -105,8 +105,8 @@ func checkKeyLength(r receipt.Request, limit int) error {
 // had no effect.
 //
 // Contracts list codes, not whole statuses, because services use the same status for an invalid
-// request and for a paused account. Rejecting on the status would discard the entire backlog while
-// the account is paused, and the same goes for any code that the service adds later.
+// request and for a suspended account. Rejecting on the status would discard the entire backlog
+// while the account is suspended, and the same goes for any code that the service adds later.
 //
 // An error about the access to one resource, such as a channel, a queue or a sender's domain, is
 // [forbidden].

@@ -40,9 +40,9 @@ type Options struct {
 	// called only while no request is in flight.
 	Effects func(ctx context.Context) (int, error)
 
-	// Delay makes the service pause one request after receiving it and before processing it. It
+	// Delay makes the service stall one request after receiving it and before processing it. It
 	// must call start, which begins sending the request and returns immediately, and then wait
-	// until the service has paused that request. The probe calls resume to let it continue.
+	// until the service has stalled that request. The probe calls resume to let it continue.
 	Delay func(ctx context.Context, start func()) (resume func(), err error)
 
 	// Crash calls send, which sends one request and waits for the result, and kills the service
@@ -242,7 +242,7 @@ func (p *probe) perform(r receipt.Request) *decide.Result {
 	return response
 }
 
-// whileDelayed sends a request, calls fn while the service has paused it, and returns fn's result
+// whileDelayed sends a request, calls fn while the service has stalled it, and returns fn's result
 // once the request has completed.
 func (p *probe) whileDelayed(r receipt.Request, fn func() *decide.Result) *decide.Result {
 	var done chan struct{}

@@ -56,7 +56,7 @@ type service struct {
 	looked  map[string]int
 	missed  map[string]int // how often a lookup has failed to find each key
 	racer   map[string]chan struct{}
-	pause   *pause // for the next request; may be nil
+	stall   *stall // for the next request; may be nil
 	dies    bool   // crash between the next effect and its receipt
 }
 
@@ -73,8 +73,8 @@ func newService(v violation) *service {
 	}
 }
 
-// pause is a request that the service delays.
-type pause struct{ arrived, resumed chan struct{} }
+// stall is a request that the service delays.
+type stall struct{ arrived, resumed chan struct{} }
 
 // target returns a target that calls the service without a network.
 func (s *service) target() intentlog.Target {
@@ -93,9 +93,9 @@ func (s *service) countEffects(context.Context) (int, error) {
 }
 
 func (s *service) delay(ctx context.Context, start func()) (resume func(), err error) {
-	p := &pause{arrived: make(chan struct{}), resumed: make(chan struct{})}
+	p := &stall{arrived: make(chan struct{}), resumed: make(chan struct{})}
 	s.mu.Lock()
-	s.pause = p
+	s.stall = p
 	s.mu.Unlock()
 
 	start()
@@ -161,8 +161,8 @@ func (s *service) effect(w http.ResponseWriter, r *http.Request) {
 	defer s.mu.Unlock()
 	s.begun[key] = digest
 	_, known := s.find(store)
-	if p := s.pause; p != nil {
-		s.pause = nil
+	if p := s.stall; p != nil {
+		s.stall = nil
 		s.mu.Unlock()
 		close(p.arrived)
 		<-p.resumed

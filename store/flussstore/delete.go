@@ -269,7 +269,7 @@ func (s *Store) hasExpired(ctx context.Context, j *job, now time.Time) (bool, er
 // soon after startup, because most processes live for much less than a retention period.
 func (s *Store) maintain() {
 	ctx := s.background
-	for pause := 10 * time.Second; backoff.Sleep(ctx, min(pause, s.retention/4)) == nil; {
+	for wait := 10 * time.Second; backoff.Sleep(ctx, min(wait, s.retention/4)) == nil; {
 		err := s.eachBucket(func(b *bucket) error {
 			if err := s.poll(ctx, b); err != nil {
 				return err
@@ -281,12 +281,12 @@ func (s *Store) maintain() {
 			deleted, expireErr = s.Expire(ctx, s.retention)
 			err = errors.Join(err, expireErr)
 		}
-		pause = s.retention / 4
+		wait = s.retention / 4
 		if err == nil {
 			s.failures.maintenance.Succeeded(ctx, "")
 		} else if !s.closed.Load() {
 			s.failures.maintenance.Failed(ctx, "", "error", err)
-			pause = time.Minute
+			wait = time.Minute
 		}
 	}
 }

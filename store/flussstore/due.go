@@ -183,7 +183,7 @@ func (s *Store) isLeftToOthers(ctx context.Context, b *bucket) bool {
 }
 
 // keepsSchedule is the KeepsSchedule of [storeadmin.Extras]. Worker.Run calls Due about once a
-// second, so a long pause means that it has stopped.
+// second, so a long gap means that it has stopped.
 func (s *Store) keepsSchedule() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -448,8 +448,8 @@ func (s *Store) readPage(ctx context.Context, b *bucket, r *run, page int) (stri
 }
 
 // endedDescriptor defines the table of ended jobs, which has a row for each page and filter of a
-// run. It has no TTL, because a checkpoint may need a run after any pause. All segments stay local,
-// so that new jobs never depend on remote storage.
+// run. It has no TTL, because a checkpoint may need a run after any downtime. All segments stay
+// local, so that new jobs never depend on remote storage.
 func endedDescriptor(log *fluss.TableInfo) fluss.Descriptor {
 	d := appendOnlyTable(record.Schema{
 		{Name: "kind", Kind: record.STRING},

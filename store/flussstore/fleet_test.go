@@ -21,7 +21,7 @@ import (
 	"github.com/intentlog/intentlog/worker"
 )
 
-// throttling is a service that asks for a pause of ten minutes.
+// throttling is a service that asks for a wait of ten minutes.
 type throttling struct{ requests atomic.Int64 }
 
 func (s *throttling) RoundTrip(r *http.Request) (*http.Response, error) {
@@ -32,7 +32,7 @@ func (s *throttling) RoundTrip(r *http.Request) (*http.Response, error) {
 	}, nil
 }
 
-// The workers of a log share a service's pause, until it is over.
+// The workers of a log share a service's Retry-After, until it is over.
 func TestHeartbeatRetryAfter(t *testing.T) {
 	onFake(t, func(t *testing.T, fake *flusstest.Fake, _ *flussstore.Store) {
 		var service throttling
@@ -63,7 +63,7 @@ func TestHeartbeatRetryAfter(t *testing.T) {
 		}
 		time.Sleep(time.Hour)
 		work(1)
-		require.EqualValues(t, 2, service.requests.Load(), "the pause is over")
+		require.EqualValues(t, 2, service.requests.Load(), "the Retry-After is over")
 	})
 }
 

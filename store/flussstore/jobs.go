@@ -162,7 +162,7 @@ func (m *jobs) add(k key, r *logRecord) *job {
 // job needn't be a summary in this store, because another process may have written the checkpoint.
 //
 // A younger job is safe. Half a retention, the eighth for which Close keeps a checkpoint, and the
-// longest pause of two retentions add up to less than the TTL of three.
+// longest downtime of two retentions add up to less than the TTL of three.
 func (m *jobs) continuesOldSummary(j *job, r *logRecord) bool {
 	return j.Events > 0 && !m.isTooLongForSummary(j) && r.CommitMS-j.firstMS > m.maxSpanMS/2
 }

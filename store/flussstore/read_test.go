@@ -147,7 +147,7 @@ func TestLoadRegressedLog(t *testing.T) {
 	for name, notice := range map[string]func(fake *flusstest.Fake){
 		"after a reconnect":         func(fake *flusstest.Fake) { fake.Stop(0); fake.Start(0) },
 		"after a change of leaders": func(fake *flusstest.Fake) { fake.Move(logPath, 0, 1) },
-		"after a pause":             func(*flusstest.Fake) { time.Sleep(2 * time.Second) },
+		"after an idle period":      func(*flusstest.Fake) { time.Sleep(2 * time.Second) },
 	} {
 		for call, do := range map[string]func(ctx context.Context, st *flussstore.Store) error{
 			"append": func(ctx context.Context, st *flussstore.Store) error {

@@ -112,18 +112,18 @@ func TestUnreadAppendToRefilledLog(t *testing.T) {
 func TestUnreadAppendTimes(t *testing.T) {
 	onFake(t, func(t *testing.T, fake *flusstest.Fake, st *flussstore.Store) {
 		rng := rand.New(rand.NewPCG(1, 2))
-		pause := func() time.Duration { return time.Duration(rng.IntN(1200)*rng.IntN(2)) * time.Millisecond }
+		randomWait := func() time.Duration { return time.Duration(rng.IntN(1200)*rng.IntN(2)) * time.Millisecond }
 		skew := -time.Hour
 		early := 0
 		for n := range 200 {
 			job := jobIn(0, n)
 			head := store.Head{}
 			for i, state := range []store.State{store.Active, store.Held, store.Ended} {
-				idle := pause()
+				idle := randomWait()
 				time.Sleep(idle)
 				skew -= idle / time.Duration(1+rng.IntN(9)) // the server's clock is slow, or stands still
 				fake.SetSkew(skew)
-				fake.SetHook(on(wire.API_PRODUCE_LOG, flusstest.Action{Delay: pause() / 4}))
+				fake.SetHook(on(wire.API_PRODUCE_LOG, flusstest.Action{Delay: randomWait() / 4}))
 				events := call(job, head)
 				now, err := st.Append(t.Context(), job, head, events, store.Index{State: state})
 				require.NoError(t, err)

@@ -64,7 +64,7 @@ FROM pg_catalog.pg_stat_activity WHERE pid = ANY (pg_catalog.pg_blocking_pids($1
 // It needs a connection of its own, because the server only knows this during the wait. Afterward,
 // the holder looks like any other session that uses the log.
 func watchBlockers(ctx context.Context, config *pgx.ConnConfig, pid int32) (last string) {
-	pause := func() bool {
+	wait := func() bool {
 		select {
 		case <-ctx.Done():
 			return false
@@ -72,7 +72,7 @@ func watchBlockers(ctx context.Context, config *pgx.ConnConfig, pid int32) (last
 			return true
 		}
 	}
-	if !pause() { // Most calls have nothing to do, and are over by then.
+	if !wait() { // Most calls have nothing to do, and are over by then.
 		return ""
 	}
 
@@ -86,7 +86,7 @@ func watchBlockers(ctx context.Context, config *pgx.ConnConfig, pid int32) (last
 		var current string
 		err := conn.QueryRow(ctx, blockersSQL, pid).Scan(&current)
 		last = cmp.Or(current, last)
-		if err != nil || !pause() {
+		if err != nil || !wait() {
 			return last
 		}
 	}

@@ -57,7 +57,7 @@ func TestActionsView(t *testing.T) {
 			require.NoError(t, err)
 			name := string(rune('a' + rnd.IntN(3)))
 			in := intent.Intent{Target: name}
-			limited, stop := context.WithTimeout(ctx, 100*time.Millisecond) // don't wait for pauses and leases
+			limited, stop := context.WithTimeout(ctx, 100*time.Millisecond) // don't wait for backoffs and leases
 			switch rnd.IntN(15) {
 			case 0, 1:
 				_, _ = w.Do(limited, job, name, in)

@@ -75,15 +75,15 @@ func TestDueCost(t *testing.T) {
 	polls := func() (costs []int) {
 		for _, queue = range []store.Queue{store.Enqueued, store.Retries, store.Polls} {
 			costs = append(costs,
-				poll(0, map[string]int{"paused": 0, "healthy": 0}), poll(10, map[string]int{"paused": 0}), poll(10, map[string]int{"paused": 2}), poll(10, nil))
+				poll(0, map[string]int{"throttled": 0, "healthy": 0}), poll(10, map[string]int{"throttled": 0}), poll(10, map[string]int{"throttled": 2}), poll(10, nil))
 		}
 		return costs
 	}
 
 	add("healthy", 1, 300, 1_000_000)
-	add("paused", 1, 1000, 0)
+	add("throttled", 1, 1000, 0)
 	short := polls()
-	add("paused", 1001, 30_000, 0)
+	add("throttled", 1001, 30_000, 0)
 	long := polls()
 
 	t.Logf("pages with a short backlog: %v; with a long one: %v", short, long)

@@ -162,7 +162,7 @@ func (b *batch) Abandon() {
 	go b.t.end()
 }
 
-// delayNextBatch pauses after a slow batch, so that appends get the write lock half of the time.
+// delayNextBatch waits after a slow batch, so that appends get the write lock half of the time.
 func (b *batch) delayNextBatch() {
 	if held := time.Since(b.t.locked); held > 2*sqlstore.BatchTime {
 		b.s.nextBatch = time.Now().Add(min(held, outcomeTimeout))

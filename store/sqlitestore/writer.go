@@ -22,7 +22,7 @@ const (
 	groupWrites  = 256             // maximum number of writes in one transaction
 	lockTimeout  = 5 * time.Second // limits the wait for a connection and SQLite's write lock
 	closeTimeout = 2 * lockTimeout // limits the wait for the last transaction, which may itself wait for the lock
-	stopTime     = time.Second     // pause before the next transaction after a commit in doubt
+	stopTime     = time.Second     // wait before the next transaction after a commit in doubt
 )
 
 // writer runs all write transactions of one store.
@@ -56,7 +56,7 @@ type writer struct {
 	position  position // after the last commit
 	wal       walWatch
 	lastEnd   time.Time     // of the last transaction
-	pauseLeft time.Duration // see [writer.pause]
+	yieldLeft time.Duration // see [writer.yieldLock]
 }
 
 // failedCommit is a commit that may or may not have reached the disk, typically because its fsync
@@ -303,7 +303,7 @@ func (w *writer) begin(ctx context.Context) (_ *transaction, err error) {
 	if err := w.sharing.checkBeforeWrite(); err != nil {
 		return nil, err
 	}
-	w.pause()
+	w.yieldLock()
 
 	waiting, cancel := context.WithTimeout(ctx, lockTimeout)
 	defer cancel()
@@ -356,14 +356,14 @@ func (w *writer) checkIntact() error {
 	return w.keepLoss(nil)
 }
 
-// pause keeps the write lock free for a sixth of the time, no matter how many writes are queued.
-// SQLite doesn't queue writers: they poll for the lock, up to 100 ms apart, and would almost never
-// get it from a busy process that doesn't pause.
-func (w *writer) pause() {
-	w.pauseLeft = max(0, w.pauseLeft-time.Since(w.lastEnd))
-	if w.pauseLeft >= 2*time.Millisecond { // a shorter sleep would overshoot
-		time.Sleep(w.pauseLeft)
-		w.pauseLeft = 0
+// yieldLock keeps the write lock free for a sixth of the time, no matter how many writes are
+// queued. SQLite doesn't queue writers: they poll for the lock, up to 100 ms apart, and would
+// almost never get it from a busy process that doesn't yield it.
+func (w *writer) yieldLock() {
+	w.yieldLeft = max(0, w.yieldLeft-time.Since(w.lastEnd))
+	if w.yieldLeft >= 2*time.Millisecond { // a shorter sleep would overshoot
+		time.Sleep(w.yieldLeft)
+		w.yieldLeft = 0
 	}
 }
 
@@ -508,7 +508,7 @@ func (t *transaction) end() {
 
 		t.w.lastEnd = time.Now()
 		if !t.locked.IsZero() {
-			t.w.pauseLeft += min(time.Since(t.locked), time.Second) / 5
+			t.w.yieldLeft += min(time.Since(t.locked), time.Second) / 5
 		}
 		<-t.w.txLock
 	})

@@ -71,16 +71,16 @@ var appendCases = []testCase{
 		}
 	}},
 	{"append/commit_time", "CommitMS is the store's time at the commit, in Unix milliseconds.", func(l *log) {
-		const pause = 20 * time.Millisecond
+		const wait = 20 * time.Millisecond
 		before := l.put("job", 1, active)
 		for range 3 {
-			time.Sleep(pause)
+			time.Sleep(wait)
 			b := l.put("job", 1, active)
 			switch {
 			case time.Since(b.now).Abs() > 10*time.Minute:
 				l.fail("an append at %v has the commit time %v: check the unit and the time zone", time.Now(), b.now)
-			case b.now.Sub(before.now) < pause/4:
-				l.fail("two appends that were %v apart have the commit times %v and %v", pause, before.now, b.now)
+			case b.now.Sub(before.now) < wait/4:
+				l.fail("two appends that were %v apart have the commit times %v and %v", wait, before.now, b.now)
 			}
 			before = b
 		}

@@ -60,7 +60,7 @@ var readCases = []testCase{
 		}
 	}},
 	{"load/current_time", "History.Now is the time of the Load or the Scan, by the clock that gives the commit times.", func(l *log) {
-		const pause = 100 * time.Millisecond
+		const wait = 100 * time.Millisecond
 		l.put("job", 1, active)
 		for method, read := range map[string]func() store.History{
 			"Load":                   func() store.History { return l.load(l.st, "job") },
@@ -68,11 +68,11 @@ var readCases = []testCase{
 			"Scan":                   func() store.History { return l.scan(false)["job"] },
 		} {
 			before := l.put("job", 1, active).now
-			time.Sleep(pause)
+			time.Sleep(wait)
 			now := read().Now
 			after := l.put("job", 1, active).now
-			if now.Before(before.Add(pause/2)) || now.After(after.Add(time.Second)) {
-				l.fail("%s returned the time %v, but it ran %v after %v, and before %v", method, now, pause, before, after)
+			if now.Before(before.Add(wait/2)) || now.After(after.Add(time.Second)) {
+				l.fail("%s returned the time %v, but it ran %v after %v, and before %v", method, now, wait, before, after)
 			}
 		}
 	}},

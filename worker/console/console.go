@@ -1,5 +1,5 @@
 // Package console provides a web UI in which operators review and resolve holds: requests that
-// intentlog has paused because it can't safely continue, for example when a payment may or may not
+// intentlog holds back because it can't safely continue, for example when a payment may or may not
 // have gone through. The console also shows pending requests and open circuit breakers, and lets
 // operators cancel unsent requests, stop those that may have arrived, and give up jobs that will
 // never finish.

@@ -163,7 +163,7 @@ func (c *Cluster) start(ctx context.Context, classPath string, o ClusterOptions)
 		return err
 	}
 
-	// Wait for ZooKeeper first, because a server that can't reach it pauses for a second before
+	// Wait for ZooKeeper first, because a server that can't reach it waits for a second before
 	// trying again.
 	if err := c.zookeeper.proc.WaitPort(ctx, c.zookeeper.addr); err != nil {
 		return err
@@ -302,7 +302,7 @@ func SharedCluster(tb testing.TB) *Cluster {
 var shared = sync.OnceValues(func() (*Cluster, error) {
 	return StartCluster(context.Background(), ClusterOptions{
 		QuickStart: true,
-		// No test kills these servers, so a long pause on a busy machine is not a failure.
+		// No test kills these servers, so a long stall on a busy machine is not a failure.
 		Config: map[string]string{"zookeeper.client.session-timeout": "20s"},
 	})
 })

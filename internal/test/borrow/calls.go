@@ -33,8 +33,8 @@ func Run(t *testing.T, log store.WorkerStore) {
 // collector can then free all lent values.
 func (w *world) requireNothingKept() {
 	kept := w.Kept()
-	for pause := time.Millisecond; len(kept) > 0 && pause < time.Second; pause *= 4 {
-		time.Sleep(pause)
+	for wait := time.Millisecond; len(kept) > 0 && wait < time.Second; wait *= 4 {
+		time.Sleep(wait)
 		kept = w.Kept()
 	}
 	require.Empty(w.t, kept, "values that the library has kept")

@@ -42,7 +42,7 @@ func newCallers(t *testing.T, api API) *callers {
 }
 
 // waves sends n requests at once, repeatedly, and returns the number of new connections.
-func (c *callers) waves(count, n int, pause time.Duration) int {
+func (c *callers) waves(count, n int, wait time.Duration) int {
 	before := c.network.Dials()
 	for range count {
 		var wave sync.WaitGroup
@@ -54,7 +54,7 @@ func (c *callers) waves(count, n int, pause time.Duration) int {
 			})
 		}
 		wave.Wait()
-		time.Sleep(pause)
+		time.Sleep(wait)
 	}
 	return c.network.Dials() - before
 }
@@ -183,7 +183,7 @@ func TestBurstDoesNotBypassMocks(t *testing.T) {
 		require.EqualValues(t, 1, mock.writes.Load())
 	})
 
-	Run(t, "a dialer that is replaced during a pause", func(t *testing.T, api API) {
+	Run(t, "a dialer that is replaced during an idle period", func(t *testing.T, api API) {
 		c := newCallers(t, api)
 		c.waves(2, 32, time.Second)
 

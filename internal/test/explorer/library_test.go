@@ -21,7 +21,7 @@ import (
 
 const jobID, actionName = "order", "pay"
 
-// The limits are far apart, so that the engine's own pauses never cross one.
+// The limits are far apart, so that the engine's own waits never cross one.
 const (
 	settlesWithin = 10 * time.Minute
 	expiresAfter  = 12 * time.Minute

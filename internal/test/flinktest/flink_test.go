@@ -42,7 +42,7 @@ var _ = flag.Bool("long", false, "run the tests that start Flink")
 func cluster(t *testing.T) *Cluster {
 	t.Helper()
 	testenv.Long(t)
-	t.Parallel() // most of the time goes into the pauses with which a Fluss client closes
+	t.Parallel() // most of the time goes into the waits with which a Fluss client closes
 	return Shared(t, Flink120Fluss1)
 }
 

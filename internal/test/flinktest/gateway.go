@@ -120,7 +120,7 @@ func (s *Session) Stream(ctx context.Context, statement string, more func(Row) b
 			next = "http://" + s.cluster.gateway + page.Next
 		}
 		if len(got) == 0 {
-			if err := pause(ctx); err != nil {
+			if err := awaitNextPoll(ctx); err != nil {
 				return nil, err
 			}
 		}

@@ -58,7 +58,7 @@ func (c *Cluster) AwaitJob(ctx context.Context, id, state string) (Job, error) {
 		case ended[j.State]:
 			return j, fmt.Errorf("job %s: %w: %s", id, ErrJobState, j.State)
 		}
-		if err := pause(ctx); err != nil {
+		if err := awaitNextPoll(ctx); err != nil {
 			return j, fmt.Errorf("job %s is %s and not %s: %w", id, j.State, state, err)
 		}
 	}
@@ -89,8 +89,8 @@ func (c *Cluster) getJSON(ctx context.Context, url string, into any) error {
 // maxResponse limits a response from Flink. A page of rows is much smaller.
 const maxResponse = 256 << 20
 
-// pause waits between two polls, or returns the error of ctx.
-func pause(ctx context.Context) error {
+// awaitNextPoll waits between two polls, or returns the error of ctx.
+func awaitNextPoll(ctx context.Context) error {
 	t := time.NewTimer(100 * time.Millisecond)
 	defer t.Stop()
 	select {

@@ -110,7 +110,7 @@ var scenarios = []scenario{
 		}
 		s.down.Store(false)
 		_, err := s.worker.Receipt(ctx, job, name)
-		for !s.needsSDK && errors.As(err, new(*intentlog.HeldError)) && ctx.Err() == nil { // until the worker's pause ends
+		for !s.needsSDK && errors.As(err, new(*intentlog.HeldError)) && ctx.Err() == nil { // until the Retry-After ends
 			_, err = s.worker.RunOnce(ctx, job)
 			if err == nil {
 				_, err = s.worker.Receipt(ctx, job, name)
@@ -223,8 +223,8 @@ func clients() []client {
 	}
 }
 
-// Every scenario runs with every client. Many run at once, because they mostly wait for the pauses
-// between the clients' retries.
+// Every scenario runs with every client. Many run at once, because they mostly wait for the
+// backoffs between the clients' retries.
 func TestClients(t *testing.T) {
 	var wg sync.WaitGroup
 	places := make(chan struct{}, 64)

@@ -116,7 +116,7 @@ func (p *process) program(ctx context.Context, job string) {
 		}
 		result, known, err := run.Computed(ctx, name)
 		if err == nil && !known {
-			p.pause(time.Second)
+			p.sleep(time.Second)
 			result, err = run.Record(ctx, name, fmt.Appendf(nil, "%d", p.intN(1000)))
 		}
 		if err != nil {

@@ -140,7 +140,7 @@ func (r *replica) deliver(p *incarnation) {
 	job := fmt.Sprint("order-", r.intN(40))
 	if r.intN(3) == 0 {
 		_ = p.Enqueue(r.Context(), job, "charge", r.request("charge"))
-		r.pause(10 * time.Second)
+		r.sleep(10 * time.Second)
 	}
 	r.order(r.Context(), p, job)
 }
@@ -155,7 +155,7 @@ func (f *fleet) order(ctx context.Context, p *incarnation, job string) {
 
 		var errs []error
 		for _, name := range orderSteps {
-			f.pause(10 * time.Second)
+			f.sleep(10 * time.Second)
 			errs = append(errs, f.step(ctx, p, j, name))
 		}
 

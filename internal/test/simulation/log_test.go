@@ -43,9 +43,9 @@ func (r *rng) upTo(d time.Duration) time.Duration {
 	return time.Duration(1 + r.rand.Int64N(int64(d)))
 }
 
-// pause sleeps for a random time, rarely up to limit. It always sleeps, so that each
+// sleep waits for a random time, rarely up to limit. It always sleeps, so that each
 // step of a process has its own timestamp.
-func (r *rng) pause(limit time.Duration) {
+func (r *rng) sleep(limit time.Duration) {
 	if !r.chance(4) {
 		limit = time.Millisecond
 	}
@@ -160,7 +160,7 @@ func newHandle(l *log, over chan struct{}, dies bool) *handle {
 
 // step may freeze the process, for a while or forever.
 func (h *handle) step() error {
-	h.log.pause(20 * time.Second)
+	h.log.sleep(20 * time.Second)
 	h.mu.Lock()
 	h.dead = h.dead || (h.dies && h.log.chance(40))
 	dead := h.dead

@@ -108,7 +108,7 @@ func (p *shippedLoop) recoverWith(ctx context.Context, name string, loop loopFun
 	opts.OnHold = func(ctx context.Context, holds []intentlog.Hold) {
 		defer enter(ctx, "OnHold", &isAlerting)()
 		for _, h := range holds {
-			p.pause(time.Minute)
+			p.sleep(time.Minute)
 			if decision, ok := p.judge(h.Request, h.Reason); ok && h.ID != "" {
 				_ = recovery.Resolve(ctx, p.log, h.ID, intentlog.Resolution{Verdict: intentlog.Verdict(decision), By: "ada", Why: "asked"})
 			}

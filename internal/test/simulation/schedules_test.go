@@ -37,7 +37,7 @@ func nothing() {}
 
 // A process freezes at the start of a call. Another one performs the action, and the
 // job is deleted.
-func TestJobDeletedDuringPause(t *testing.T) {
+func TestJobDeletedDuringFreeze(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := memstore.New(nil)
 		effects := 0

@@ -220,7 +220,7 @@ func (s *service) RoundTrip(r *http.Request) (*http.Response, error) {
 	if r.Method == http.MethodGet {
 		handle = func() *http.Response { return s.find(r.URL.Query().Get("key")) }
 	}
-	s.pause(time.Second)
+	s.sleep(time.Second)
 	switch trace := httptrace.ContextClientTrace(r.Context()); {
 	case trace != nil && s.chance(8):
 		trace.GetConn("bank.example:443") // and no connection follows
@@ -241,7 +241,7 @@ func (s *service) RoundTrip(r *http.Request) (*http.Response, error) {
 		return nil, errReset
 	}
 	resp := handle()
-	s.pause(time.Second)
+	s.sleep(time.Second)
 	switch {
 	case s.chance(8):
 		return nil, errReset

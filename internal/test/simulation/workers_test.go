@@ -121,7 +121,7 @@ func (f *incarnation) sdk(ctx context.Context, path string, body []byte) error {
 		if err == nil && resp.Body.Close() == nil && resp.StatusCode < 300 {
 			break
 		}
-		f.pause(time.Second)
+		f.sleep(time.Second)
 	}
 	return nil
 }
@@ -137,7 +137,7 @@ func (f *incarnation) checkResult(action string, err error) {
 
 func (f *incarnation) program(ctx context.Context, job string) {
 	_ = f.Job(ctx, job, func(ctx context.Context, j *worker.Job) error {
-		_, err := worker.Compute(ctx, j, "price", func(context.Context) (int, error) { f.pause(time.Second); return f.intN(1000), nil })
+		_, err := worker.Compute(ctx, j, "price", func(context.Context) (int, error) { f.sleep(time.Second); return f.intN(1000), nil })
 		for _, name := range []string{"charge", "mail"} {
 			if err == nil {
 				_, err = j.Do(ctx, name, f.request(name))
@@ -190,7 +190,7 @@ func (p *ownLoop) call(job string) {
 	}
 	decisions, _ := recovery.Recover(ctx, p.log, nil, p.options())
 	for _, d := range decisions {
-		p.pause(time.Minute)
+		p.sleep(time.Minute)
 		if claim, _ := d.Apply(ctx); claim != nil {
 			p.count("own retries")
 			_ = p.send(ctx, claim)
@@ -214,7 +214,7 @@ func (p *ownLoop) send(ctx context.Context, claim *recovery.Claim) error {
 	req, err := http.NewRequest(claim.Intent.Method, bankURL+claim.Intent.Path, bytes.NewReader(claim.Intent.Payload))
 	require.NoError(p, err)
 	if p.intN(2) == 0 {
-		p.pause(10 * time.Second)
+		p.sleep(10 * time.Second)
 		_, err := claim.Do(&http.Client{Transport: p.network}, req)
 		p.checkError(claim.Intent.Action, err)
 		return err

@@ -97,7 +97,7 @@ func (w *world) webhook(action string, p *payout) {
 	job, name := ids.Split(action)
 	for range w.intN(3) {
 		object := p.json()
-		w.pause(30 * time.Second)
+		w.sleep(30 * time.Second)
 		if w.isCalm() { // so that the lookups and the operator have something to do
 			return
 		}

@@ -230,7 +230,7 @@ func callbackFails(t *testing.T, l Log) {
 	require.Equal(t, []string{"other/mail"}, l.Rows())
 	first := undelivered(t, log)[0]
 	require.Equal(t, "fails/charge: no such order at https://erp.example/xxxxx", first.Job+"/"+first.Name+": "+first.LastError)
-	require.Less(t, first.Failures, 10, "the store heeds the pauses")
+	require.Less(t, first.Failures, 10, "the store heeds the backoff")
 	require.Regexp(t, `level=ERROR msg="OnOutcome failed" job=\w+ action=charge failures=3 error=".*no such order`, logged.String())
 	require.Equal(t, "panic: no such order", undelivered(t, log)[1].LastError)
 

@@ -14,18 +14,18 @@ import (
 	"github.com/intentlog/intentlog/store/memstore"
 )
 
-// paused is a log that waits at the end of a scan, and before an append to its last job.
-type paused struct {
+// stallingLog is a log that waits at the end of a scan, and before an append to its last job.
+type stallingLog struct {
 	store.WorkerStore
 	wait func()
 }
 
-func (p paused) Scan(ctx context.Context, all bool, fn func(store.History) error) error {
+func (p stallingLog) Scan(ctx context.Context, all bool, fn func(store.History) error) error {
 	defer p.wait()
 	return p.WorkerStore.Scan(ctx, all, fn)
 }
 
-func (p paused) Append(ctx context.Context, job string, after store.Head, events []store.Event, index store.Index) (time.Time, error) {
+func (p stallingLog) Append(ctx context.Context, job string, after store.Head, events []store.Event, index store.Index) (time.Time, error) {
 	if job == "invoice-3500" {
 		p.wait()
 	}
@@ -39,7 +39,7 @@ func TestProgress(t *testing.T) {
 	resume := make(chan struct{})
 	defer close(resume)
 	require.NoError(t, holds.Fill(t.Context(), log, 3501)) // 2,101 of them need a decision.
-	_, page := serve(t, paused{log, func() { <-resume }}, nil)
+	_, page := serve(t, stallingLog{log, func() { <-resume }}, nil)
 	shows := func(want, replaced string) {
 		t.Helper()
 		require.Eventually(t, func() bool {

@@ -127,7 +127,7 @@ func (t targetJSON) target() (target intentlog.Target, err error) {
 	}
 
 	// If clients bring their own credentials, a 401 concerns only one of them. Leaving Auth unset
-	// keeps it from pausing the whole target.
+	// keeps it from delaying the whole target.
 	if len(t.Headers)+len(t.BodyFields) == 0 && t.Basic == "" {
 		target.Auth = nil
 	}

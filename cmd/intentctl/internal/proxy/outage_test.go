@@ -91,9 +91,9 @@ func (s *simulation) events(job string) int {
 
 func TestRedeliveriesObeyRetryAfter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		pauseEnds := time.Now().Add(300 * time.Second)
+		retryAfterEnd := time.Now().Add(300 * time.Second)
 		s := simulate(t, func(*http.Request) (int, http.Header) {
-			if time.Now().Before(pauseEnds) {
+			if time.Now().Before(retryAfterEnd) {
 				return http.StatusTooManyRequests, http.Header{"Retry-After": {"300"}}
 			}
 			return http.StatusCreated, http.Header{}
@@ -105,11 +105,11 @@ func TestRedeliveriesObeyRetryAfter(t *testing.T) {
 			time.Sleep(time.Second)
 			require.Equal(t, "503 held throttled 10", s.pay("1"))
 		}
-		require.Equal(t, "503 held throttled 10", s.pay("2"), "the pause applies to the whole target")
+		require.Equal(t, "503 held throttled 10", s.pay("2"), "the Retry-After applies to the whole target")
 		require.EqualValues(t, 1, s.requests.Load())
 		require.Equal(t, events, s.events("1"), "redeliveries don't grow the log")
 
-		time.Sleep(time.Until(pauseEnds) + time.Minute)
+		time.Sleep(time.Until(retryAfterEnd) + time.Minute)
 		require.EqualValues(t, 3, s.requests.Load(), "the proxy sends both requests by itself")
 		require.Equal(t, "201 confirmed", s.pay("1"))
 		require.Equal(t, "201 confirmed", s.pay("2"))

@@ -470,7 +470,7 @@ type flusher struct{ w http.ResponseWriter }
 func (f flusher) Write(data []byte) (int, error) {
 	control := http.NewResponseController(f.w)
 	_ = control.SetWriteDeadline(time.Now().Add(time.Minute))
-	defer control.SetWriteDeadline(time.Time{}) // The service may pause its stream for longer than that.
+	defer control.SetWriteDeadline(time.Time{}) // The service's stream may be idle for longer than that.
 	n, err := f.w.Write(data)
 	return n, cmp.Or(err, control.Flush())
 }

@@ -100,7 +100,7 @@ func (l load) apply(duration time.Duration, call func() error) ([]time.Duration,
 	for i := range l.Callers {
 		callers.Go(func() {
 			for more := true; more; more = errs[i] == nil && time.Now().Before(end) {
-				// Without a random pause, the callers of a slow service would move in step, and
+				// Without a random wait, the callers of a slow service would move in step, and
 				// share more commits than independent callers do.
 				if l.Service > 0 {
 					time.Sleep(rand.N(l.Service))
