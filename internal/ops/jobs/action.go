@@ -2,10 +2,9 @@ package jobs
 
 import (
 	"cmp"
+	"errors"
 	"slices"
 	"time"
-
-	"errors"
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/internal/decide"

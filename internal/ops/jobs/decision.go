@@ -23,15 +23,12 @@ const (
 	reportOther     = "report"
 )
 
-// verbs says what each verdict has done.
-var verbs = map[string]string{
+// Verbs says what each verdict has done.
+var Verbs = map[string]string{
 	history.Confirm: "Marked as done", history.Reject: "Rejected", history.Retry: "Retry allowed", Cancel: "Canceled", GiveUp: "Given up",
 	history.Stop:    "Stopped",
 	reportSucceeded: "Reported as succeeded", reportFailed: "Reported as failed", reportOther: "Result reported",
 }
-
-// Verb says what a verdict has done, such as "Rejected".
-func Verb(verdict string) string { return verbs[verdict] }
 
 // Decision is what an operator has decided or reported, as the log has saved it.
 type Decision struct {
@@ -164,7 +161,7 @@ func (d *Decision) verb() string {
 	if d.ClosesDuplicate {
 		return "Hold closed"
 	}
-	return verbs[d.Verdict]
+	return Verbs[d.Verdict]
 }
 
 // String says who decided what, when and why.

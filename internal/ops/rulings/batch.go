@@ -51,10 +51,10 @@ func (b Batch) DryRun(ctx context.Context, log store.WorkerStore, r Ruling) (*Se
 	if err := b.EachJob(ctx, log, c.visit); err != nil {
 		return nil, err
 	}
-	return c.Selection, c.visitOthers(ctx, log, func(e store.Entry) bool {
+	return c.Selection, b.EachOther(ctx, log, func(e store.Entry) bool {
 		wasTried := e.Reason != "" || e.Worker != ""
-		return wasTried && b.HasTarget(e.Target)
-	})
+		return !c.visited[e.Job] && wasTried && b.HasTarget(e.Target)
+	}, c.visit)
 }
 
 // Select selects the requests that matched the query at b.Seen. It looks among those that match
@@ -66,7 +66,7 @@ func (b Batch) Select(ctx context.Context, log store.WorkerStore, r Ruling, expe
 	}
 
 	// The others are being retried, have another reason now, or were decided.
-	if err := c.visitOthers(ctx, log, func(store.Entry) bool { return true }); err != nil || c.Ready() >= expected {
+	if err := b.EachOther(ctx, log, func(e store.Entry) bool { return !c.visited[e.Job] }, c.visit); err != nil || c.Ready() >= expected {
 		return c.Selection, err
 	}
 	return c.Selection, jobs.EachDecided(ctx, log, b.Seen, func(h store.History) error {
@@ -143,11 +143,6 @@ func (b Batch) newCollector(r Ruling) *collector {
 	s := b.newSelection(r)
 	s.visited = map[string]bool{} // A job that moves on to its next action is listed again.
 	return &collector{s}
-}
-
-// visitOthers visits the open jobs that don't match the query now, but are worth reading.
-func (c *collector) visitOthers(ctx context.Context, log store.WorkerStore, isWorthReading func(store.Entry) bool) error {
-	return c.batch.EachOther(ctx, log, func(e store.Entry) bool { return !c.visited[e.Job] && isWorthReading(e) }, c.visit)
 }
 
 // visit adds the requests of a job that matched.

@@ -97,7 +97,7 @@ func (f *Found) add(h hit, d *jobs.Decision) {
 		f.words++
 	}
 	if d != nil {
-		f.counts[jobs.Verb(d.Verdict)]++
+		f.counts[jobs.Verbs[d.Verdict]]++
 	} else {
 		f.counts[string(h.state)]++
 	}

@@ -5,11 +5,10 @@ import (
 	"encoding/csv"
 	"errors"
 	"io"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
-
-	"regexp"
 	"unicode"
 
 	"github.com/intentlog/intentlog/internal/engine"
