@@ -50,7 +50,8 @@ func runOf(ctx context.Context, w *Worker, job string) *Job {
 // return their recorded outcomes, even if their deadlines have passed.
 //
 // For that to work, fn must request the same actions under the same names in every run. Get
-// anything that could differ, such as the time or a model's answer, from [Compute].
+// anything that could differ, such as the time or a model's answer, from [Compute]. Two processes can
+// run fn at once. They share each action's outcome, but both run the code after it.
 //
 // The job finishes when no action is open and fn returns nil, an error from [GiveUp], or the
 // [intentlog.RejectedError] or [intentlog.ErrAbandoned] of one of the job's own actions. Later

@@ -12,6 +12,9 @@
 // already processed. To disable subscribers that keep failing, count their outcomes in the store's
 // OnOutcome.
 //
+// The 12 hours also run during a pause that covers the targets, such as one of *. After a long
+// pause, the deliveries have expired unsent, so publish those events again under new IDs.
+//
 // The log may have other requests too, such as payments. So the worker takes only the targets that
 // begin with "webhook/", and sets no Retention, which would apply to every job in the log.
 //
