@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"database/sql"
 	"encoding/csv"
 	"fmt"
 	"io"
@@ -17,6 +18,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
 	"github.com/intentlog/intentlog"
@@ -28,77 +30,177 @@ import (
 	"github.com/intentlog/intentlog/internal/test/testenv"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
+	"github.com/intentlog/intentlog/store/pgstore"
+	"github.com/intentlog/intentlog/store/sqlitestore"
 	"github.com/intentlog/intentlog/worker"
 )
 
 // TestStopBadRelease takes the commands from docs/stopping.md, and follows it with real processes.
 func TestStopBadRelease(t *testing.T) {
 	testenv.Long(t)
-	t.Run("sqlite", func(t *testing.T) { followRunbook(t, filled(t, 0).path) })
-	t.Run("postgres", func(t *testing.T) {
+	postgres := func(t *testing.T) string {
 		url := pgtest.Run(t, nil).URL("postgres")
 		runAt(t, url, exitOK, "migrate")
-		followRunbook(t, url)
-	})
-	t.Run("fluss", func(t *testing.T) {
+		return url
+	}
+
+	t.Run("outcome/sqlite", func(t *testing.T) { stopEmailsFromOutcomes(t, filled(t, 0).path) })
+	t.Run("outcome/postgres", func(t *testing.T) { stopEmailsFromOutcomes(t, postgres(t)) })
+	t.Run("together/sqlite", func(t *testing.T) { stopStepsEnqueuedTogether(t, filled(t, 0).path) })
+	t.Run("together/postgres", func(t *testing.T) { stopStepsEnqueuedTogether(t, postgres(t)) })
+	t.Run("together/fluss", func(t *testing.T) { // Fluss has no OnOutcome.
 		address := "fluss://" + flusstest.NewCluster(t, flusstest.ClusterOptions{}).Bootstrap()
 		runAt(t, address, exitOK, "create", "--replicas", "1")
-		followRunbook(t, address)
+		stopStepsEnqueuedTogether(t, address)
 	})
 }
 
-func followRunbook(t *testing.T, address string) {
-	const orders = 60
-	r := startIncident(t, address)
+const badOrders = 60
 
+func stopEmailsFromOutcomes(t *testing.T, address string) {
+	r := startIncident(t, address)
+	outcomes := r.emailFromOutcomes()
+	book := r.releaseAndPause(func(job string) { r.enqueue(job, "invoice", "bank/wrong") })
+
+	dryRun := runAt(t, address, exitOK, book.invoices...)
+	require.Contains(t, dryRun, "may have reached the service")
+	require.NotContains(t, dryRun, "will still be sent")
+	r.cancel(book.invoices)
+	wentOut := r.decideAndFind(book)
+
+	// The callback learns of every invoice, but only those that went out get an email.
+	r.await(func() bool {
+		for job := range wentOut {
+			if _, isDelivered := outcomes.Load(job); !isDelivered {
+				return false
+			}
+		}
+		return true
+	})
+	var emailed []string
+	for job, arrived := range wentOut {
+		want := store.OutcomeRejected
+		if arrived {
+			want = store.OutcomeConfirmed
+			emailed = append(emailed, job)
+		}
+		state, _ := outcomes.Load(job)
+		require.Equal(t, want, state, job)
+	}
+	var emails []string
+	r.await(func() bool { // The callback's transaction commits after it has returned.
+		emails = nil
+		for _, row := range r.export(strings.Fields("find --action email --csv")) {
+			emails = append(emails, row["job"])
+		}
+		return len(emails) >= len(emailed)
+	})
+	require.ElementsMatch(t, emailed, emails)
+
+	r.correctAndResume(book, wentOut)
+}
+
+func stopStepsEnqueuedTogether(t *testing.T, address string) {
+	r := startIncident(t, address)
+	handle := func(job string) {
+		r.enqueue(job, "invoice", "bank/wrong")
+		r.enqueue(job, "email", "mail/wrong")
+	}
+	crashed := fmt.Sprint("order-", badOrders-1)
+	book := r.releaseAndPause(func(job string) {
+		if job == crashed { // Its handler dies between the two steps.
+			r.enqueue(job, "invoice", "bank/wrong")
+			return
+		}
+		handle(job)
+	})
+
+	require.Regexp(t, `(?s)By action: invoice \(\d+\)\..*may have reached the service.*will still be sent.*By action: email`, runAt(t, address, exitOK, book.invoices...))
+	r.cancel(book.emails)
+	r.cancel(book.invoices)
+	wentOut := r.decideAndFind(book)
+
+	// The queue redelivers the message. Its email is too new for the span of the bad release.
+	r.requireNoMatch(book.lateEmails)
+	handle(crashed)
+	r.requireNoMatch(book.emails)
+
+	r.correctAndResume(book, wentOut)
+}
+
+// releaseAndPause runs the bad release, which calls handle for each order, and then takes step 1.
+func (r *incident) releaseAndPause(handle func(job string)) runbook {
 	// The release is bad only for invoices, and only for a while.
 	r.enqueue("early", "invoice", "mail/ok")
 	time.Sleep(2500 * time.Millisecond)
 	since := time.Now().Add(-1200 * time.Millisecond)
-	for i := range orders {
-		r.enqueue(fmt.Sprint("order-", i), "invoice", "bank/wrong")
-		r.enqueue(fmt.Sprint("order-", i), "paid", "mail/wrong")
+	for i := range badOrders {
+		handle(fmt.Sprint("order-", i))
 		r.enqueue(fmt.Sprint("return-", i), "refund", "bank/ok")
 	}
 	r.await(func() bool { return r.service.count("/wrong") >= 20 })
-	until := time.Now().Add(time.Second)
-	pause, invoices, mails, list, find, resume := runbookCommands(t, since, until)
+	book := readRunbook(r.t, since, time.Now().Add(time.Second))
 
-	runAt(t, address, exitOK, pause...)
-	sentBefore := r.service.count("")
-	require.NoError(t, r.workers[0].Kill())
+	runAt(r.t, r.address, exitOK, book.pause...)
+	r.sentBeforePause = r.service.count("")
+	require.NoError(r.t, r.workers[0].Kill())
 	r.startWorker("restarted")
-	require.Equal(t, "paused", r.postToProxy("late/invoice"))
+	require.Equal(r.t, "paused", r.postToProxy("late/invoice"))
+	return book
+}
 
-	require.Regexp(t, `(?s)By action: invoice \(\d+\)\..*may have reached the service.*will still be sent.*By action: paid`, runAt(t, address, exitOK, invoices...))
-	for _, command := range [][]string{mails, invoices} {
-		flags := regexp.MustCompile(`--count \d+ --until \S+`).FindString(runAt(t, address, exitOK, command...))
-		t.Log(runAt(t, address, exitOK, slices.Concat(command, strings.Fields(flags+byAda))...))
-	}
+// cancel does a dry run, which must find something, and repeats it with the flags that it prints.
+func (r *incident) cancel(command []string) {
+	flags := regexp.MustCompile(`--count \d+ --until \S+`).FindString(runAt(r.t, r.address, exitOK, command...))
+	r.t.Log(runAt(r.t, r.address, exitOK, slices.Concat(command, strings.Fields(flags+byAda))...))
+}
 
-	for _, row := range r.export(append(list, "--csv")) {
+func (r *incident) requireNoMatch(dryRun []string) {
+	r.t.Helper()
+	require.Contains(r.t, runAt(r.t, r.address, exitFailure, dryRun...), "no matching request")
+}
+
+// decideAndFind takes steps 3 and 4, and reports for each bad job whether its invoice went out.
+func (r *incident) decideAndFind(book runbook) map[string]bool {
+	for _, row := range r.export(append(book.list, "--csv")) {
 		verdict := map[bool]string{true: "confirm", false: "reject"}[r.service.effects()[row["job"]+"/invoice"] > 0]
-		_ = run(t.Context(), strings.Fields(verdict+" "+row["job"]+byAda+" --log "+address), io.Discard, io.Discard) // A lookup may be faster.
+		_ = run(r.t.Context(), strings.Fields(verdict+" "+row["job"]+byAda+" --log "+r.address), io.Discard, io.Discard) // A lookup may be faster.
 	}
 
-	want := map[string]int{"early/invoice": 1, "late/invoice": 1}
-	rows := r.export(find)
-	require.Len(t, rows, orders)
-	for _, row := range rows {
-		wentOut := r.service.effects()[row["job"]+"/invoice"] > 0
-		require.Contains(t, map[bool][]string{true: {"Done"}, false: {"Canceled", "Rejected"}}[wentOut], row["state"], row["job"])
-		if !wentOut {
-			r.enqueue(row["job"], "invoice-2", "bank/ok")
-			want[row["job"]+"/invoice-2"] = 1
-		}
+	wentOut := map[string]bool{}
+	for _, row := range r.export(book.find) {
+		job := row["job"]
+		wentOut[job] = r.service.effects()[job+"/invoice"] > 0
+		require.Contains(r.t, map[bool][]string{true: {"Done"}, false: {"Canceled", "Rejected"}}[wentOut[job]], row["state"], job)
 	}
-	for i := range orders {
+	require.Len(r.t, wentOut, badOrders)
+	return wentOut
+}
+
+// correctAndResume follows the runbook from step 5 to its end. No wrong request may go out.
+func (r *incident) correctAndResume(book runbook, wentOut map[string]bool) {
+	t := r.t
+	want := map[string]int{"early/invoice": 1, "late/invoice": 1}
+	for i := range badOrders {
 		want[fmt.Sprint("return-", i, "/refund")] = 1
 	}
-	require.Equal(t, sentBefore, r.service.count(""), "a request was sent during the pause")
+	for job, arrived := range wentOut {
+		if !arrived {
+			r.enqueue(job, "invoice-2", "bank/ok")
+			want[job+"/invoice-2"] = 1
+		}
+	}
+
+	r.cancel(book.lateEmails)
+	r.requireNoMatch(book.lateEmails)
+	r.requireNoMatch(book.invoices)
+	require.Equal(t, r.sentBeforePause, r.service.count(""), "a request was sent during the pause")
 
 	wrongBefore := r.service.count("/wrong")
-	runAt(t, address, exitOK, resume...)
+	released := runAt(t, r.address, exitOK, book.resume...)
+	require.Regexp(t, `By action: .*invoice-2 \(\d+\)`, released)
+	require.NotContains(t, released, "email")
+
 	r.await(func() bool { return r.service.count("/ok") >= len(want) })
 	r.await(func() bool {
 		open, err := r.log.List(t.Context(), store.Filter{})
@@ -108,18 +210,70 @@ func followRunbook(t *testing.T, address string) {
 	require.Equal(t, want, r.service.requestsTo("/ok"))
 }
 
-// runbookCommands returns the commands of the runbook, for a span of time.
-func runbookCommands(t *testing.T, since, until time.Time) (pause, invoices, mails, list, find, resume []string) {
+// emailFromOutcomes opens the log with a callback like mailInvoice in docs/outcomes.md, for the bad
+// jobs. It returns the states that the callback receives for their invoices, by job.
+func (r *incident) emailFromOutcomes() *sync.Map {
+	var states sync.Map
+	needsEmail := func(o store.Outcome) bool {
+		if o.Name != "invoice" || !strings.HasPrefix(o.Job, "order-") {
+			return false
+		}
+		states.Store(o.Job, o.State)
+		return o.State == store.OutcomeConfirmed
+	}
+	email := intent.POST("mail", "/wrong", map[string]int{"amount": 1})
+
+	onSQLite := func(ctx context.Context, tx *sql.Tx, o store.Outcome) error {
+		if !needsEmail(o) {
+			return nil
+		}
+		query, args, err := sqlitestore.Enqueue(o.Job, "email", email)
+		if err == nil {
+			_, err = tx.ExecContext(ctx, query, args...)
+		}
+		return err
+	}
+	onPostgres := func(ctx context.Context, tx pgx.Tx, o store.Outcome) error {
+		if !needsEmail(o) {
+			return nil
+		}
+		query, args, err := pgstore.Enqueue("", o.Job, "email", email)
+		if err == nil {
+			_, err = tx.Exec(ctx, query, args...)
+		}
+		return err
+	}
+
+	var log io.Closer
+	var err error
+	if (&logFlags{flag: r.address}).isPostgres() {
+		log, err = pgstore.Open(r.t.Context(), r.address, &pgstore.Options{OnOutcome: onPostgres})
+	} else {
+		log, err = sqlitestore.Open(r.t.Context(), r.address, &sqlitestore.Options{OnOutcome: onSQLite})
+	}
+	require.NoError(r.t, err)
+	r.t.Cleanup(func() { _ = log.Close() })
+	return &states
+}
+
+// A runbook holds the commands of docs/stopping.md.
+type runbook struct {
+	pause, invoices, list, find, emails, lateEmails, resume []string
+}
+
+// readRunbook returns the runbook for a span of time.
+func readRunbook(t *testing.T, since, until time.Time) runbook {
 	page, err := os.ReadFile("../../docs/stopping.md")
 	require.NoError(t, err)
-	text := strings.NewReplacer("2026-12-28 14:05", since.Format(time.RFC3339Nano), "2026-12-28 14:40", until.Format(time.RFC3339Nano), "'*'", "*").Replace(string(page))
+	text, _, _ := strings.Cut(string(page), "## Pause a target")
+	text = strings.NewReplacer("2026-12-28 14:05", since.Format(time.RFC3339Nano), "2026-12-28 14:40", until.Format(time.RFC3339Nano)).Replace(text)
 
 	var all [][]string
-	for _, line := range regexp.MustCompile(`(?m)^   intentctl (.*)`).FindAllStringSubmatch(text, -1) {
+	for _, line := range regexp.MustCompile(`(?m)^ *intentctl (.*)`).FindAllStringSubmatch(text, -1) {
 		all = append(all, shellWords(line[1]))
 	}
-	require.Len(t, all, 6)
-	return all[0], all[1], all[2], all[3], all[4], all[5]
+	require.Len(t, all, 7)
+	return runbook{pause: all[0], invoices: all[1], list: all[2], find: all[3], emails: all[4], lateEmails: all[5], resume: all[6]}
 }
 
 // An incident is a log with two workers and the proxy, and their service.
@@ -131,6 +285,8 @@ type incident struct {
 	service *ledger
 	workers []*proctest.Child
 	proxy   string
+
+	sentBeforePause int // requests that the service had received when the pause held
 }
 
 func startIncident(t *testing.T, address string) *incident {
