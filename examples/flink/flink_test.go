@@ -42,21 +42,24 @@ func TestRun(t *testing.T) {
 			"tiering": 8, "lake": 8, "union": 8, "expiry": 4, "lake-after-expiry": 8, "union-after-expiry": 8,
 		}, runCases(t, flinktest.Flink120, "-lake"))
 	})
-	for name, v := range versions {
+
+	want := map[string]int64{
+		"trace.sql": 8, "import": 26, "fresh-taskmanager": 26, "kv-snapshot": 26, "jobs": 1,
+		"open_intents.sql": 3, "held_intents.sql": 2, "effects_per_hour.sql": 1, "contention": 3,
+	}
+	t.Run("default", func(t *testing.T) { require.Equal(t, want, runCases(t, flinktest.Flink120Fluss1)) })
+	for _, name := range []string{"1.20-fluss-0.9", "2.2-fluss-0.9"} {
 		t.Run(name, func(t *testing.T) {
-			if v != flinktest.Flink22 && !*long {
+			if !*long {
 				t.Skip("only with -long")
 			}
-			require.Equal(t, map[string]int64{
-				"trace.sql": 8, "import": 26, "fresh-taskmanager": 26, "kv-snapshot": 26, "jobs": 1,
-				"open_intents.sql": 3, "held_intents.sql": 2, "effects_per_hour.sql": 1, "contention": 3,
-			}, runCases(t, v, "-flink", name))
+			require.Equal(t, want, runCases(t, versions[name], "-flink", name))
 		})
 	}
 }
 
 func TestRunUnknownArguments(t *testing.T) {
-	for _, args := range [][]string{{"-flink", "1.19"}, {"-lake", "-flink", "2.2"}, {"more"}, {"-x"}} {
+	for _, args := range [][]string{{"-flink", "1.19"}, {"-lake", "-flink", "1.20"}, {"more"}, {"-x"}} {
 		require.Error(t, run(t.Context(), args, &bytes.Buffer{}), args)
 	}
 }

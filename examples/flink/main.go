@@ -8,6 +8,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -46,25 +47,30 @@ type Result struct {
 }
 
 var versions = map[string]flinktest.Version{
-	"1.20": flinktest.Flink120, "2.2": flinktest.Flink22, "1.20-fluss-1.0": flinktest.Flink120Fluss1,
+	"1.20": flinktest.Flink120Fluss1, "1.20-fluss-0.9": flinktest.Flink120, "2.2-fluss-0.9": flinktest.Flink22,
 }
 
 func run(ctx context.Context, args []string, stdout io.Writer) error {
 	flags := flag.NewFlagSet("flink", flag.ContinueOnError)
 	asJSON := flags.Bool("json", false, "print one JSON object per case instead of text")
 	lake := flags.Bool("lake", false, "query the log in a Paimon lakehouse instead")
-	version := flags.String("flink", "1.20", "`version` of Flink: 1.20 or 2.2 with the Fluss 0.9.1 connector, or 1.20-fluss-1.0")
+	version := flags.String("flink", "", "`version` of Flink: 1.20 (the default, with the Fluss 1.0 connector), 1.20-fluss-0.9 or 2.2-fluss-0.9")
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
-	v, known := versions[*version]
+
+	fallback := "1.20"
+	if *lake {
+		fallback = "1.20-fluss-0.9" // The lakehouse's plugins are those of Fluss 0.9.1.
+	}
+	v, known := versions[cmp.Or(*version, fallback)]
 	switch {
 	case flags.NArg() > 0:
 		return fmt.Errorf("unexpected argument %q; use -h for help", flags.Arg(0))
 	case !known:
-		return fmt.Errorf("unknown Flink version %q; use 1.20, 2.2 or 1.20-fluss-1.0", *version)
+		return fmt.Errorf("unknown Flink version %q; use 1.20, 1.20-fluss-0.9 or 2.2-fluss-0.9", *version)
 	case *lake && v != flinktest.Flink120:
-		return errors.New("-lake requires -flink 1.20")
+		return errors.New("-lake runs only on 1.20-fluss-0.9; leave out -flink")
 	}
 
 	say := stdout
