@@ -19,7 +19,7 @@ import (
 func TestDDLOnFlink(t *testing.T) {
 	testenv.Long(t)
 	boot := flusstest.SharedCluster(t).Bootstrap()
-	s := flinktest.OpenSession(t, flinktest.Shared(t, flinktest.Flink120))
+	s := flinktest.OpenSession(t, flinktest.Shared(t, flinktest.Flink120Fluss1))
 	run := func(script string) []*flinktest.Result {
 		t.Helper()
 		r, err := s.Run(t.Context(), script)

@@ -58,7 +58,8 @@ type Options struct {
 	// Retention is how long the log keeps a job after it has ended. It defaults to the table's
 	// retention; a new table then keeps all jobs forever, and also the row that each [Store.Load]
 	// appends. Any other value must be at least 61 seconds, and should outlast redeliveries and
-	// every KeyTTL. On Fluss 0.9.1, it frees no disk space without ReadRemote.
+	// every KeyTTL. It frees disk space only in whole segments of 1 GiB, and on Fluss 0.9.1 only with
+	// ReadRemote.
 	//
 	// A new table records the value, and gets a TTL three times as long. Open refuses a table with
 	// a different retention or a shorter TTL, and worker.Open refuses a worker with a different
