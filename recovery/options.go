@@ -35,10 +35,10 @@ type Options struct {
 	// whose lease hasn't ended. RunOnce accepts it too, but Run doesn't.
 	Alone bool
 
-	// Targets describes each service, under the name that its intents use ("" for intent.New). Send and
-	// Record don't use it. Run and RunOnce need it, and so do most calls of Recover, because a lookup's [receipt.Request.Get] needs
-	// it, and so does a retry with [Claim.Send] or [Claim.Do]. If a contract has changed since an
-	// action was recorded, only the guarantees that both versions declare apply.
+	// Targets describes each service, under the name that its intents use ("" for intent.New). Send
+	// and Record don't use it. Run and RunOnce need it. So do most calls of Recover, for a lookup's
+	// [receipt.Request.Get], and for a retry with [Claim.Send] or [Claim.Do]. If a contract has changed
+	// since an action was recorded, only the guarantees that both versions declare apply.
 	//
 	// An action whose target isn't listed gets HoldUnknown with [receipt.ReasonUnknownTarget].
 	// Nothing is looked up or recorded for it, because another program may own that target.

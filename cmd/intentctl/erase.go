@@ -169,7 +169,7 @@ func eraseJobs(ctx context.Context, t *tool, log store.WorkerStore, jobs []strin
 
 // describeErasable prints the jobs that a real run would erase.
 func describeErasable(ctx context.Context, t *tool, log store.WorkerStore, erasable []string) error {
-	for batch := range slices.Chunk(erasable, 200) {
+	for batch := range slices.Chunk(erasable, jobs.BatchSize) {
 		timelines := jobs.ReadAll(ctx, log, batch...)
 		if err := jobs.ReadError(timelines); err != nil {
 			return err

@@ -45,7 +45,7 @@ func cleanRuling(r rulings.Ruling) (rulings.Ruling, error) {
 // on one of them, so that nothing is applied halfway. Only a contradiction among several is left out.
 func selectNamed(ctx context.Context, t *tool, log store.WorkerStore, r rulings.Ruling, args []string) (*rulings.Selection, error) {
 	s := &rulings.Selection{Ruling: r, IsBulk: len(args) > 1}
-	for batch := range slices.Chunk(args, 200) {
+	for batch := range slices.Chunk(args, jobs.BatchSize) {
 		names, err := rulings.ReadNames(ctx, log, batch...)
 		if err != nil {
 			return nil, withSearchAdvice(err)

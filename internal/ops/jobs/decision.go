@@ -52,20 +52,34 @@ type Decision struct {
 	WasUnsent bool
 }
 
+// detail has the keys of an event that can be part of a decision.
+type detail struct {
+	Decision, By, Reason, Message, Reference, From string
+
+	MayHaveArrived bool `json:"may_have_arrived"`
+}
+
+// signedDetail decodes an event, and reports whether it names an operator or a stop's author.
+func signedDetail(r *store.Record) (doc detail, isSigned bool) {
+	if r.Type == store.ActionRequested || !strings.Contains(r.Detail, `"by":`) || history.Decode(r.Detail, &doc) != nil {
+		return doc, false
+	}
+	return doc, doc.By != "" && doc.By != history.ByLookup && doc.By != history.BySetting
+}
+
+// IsSigned reports whether an event names an operator or a stop's author, even if it is no decision.
+func IsSigned(r *store.Record) bool {
+	_, isSigned := signedDetail(r)
+	return isSigned
+}
+
 // DecisionOf returns the decision that r records, or nil unless r names an operator or is a stop.
 //
 // The author of a stop is also named in the holds around it, and in the rejection if a lookup
 // disproves the request. Those are no further decisions.
 func DecisionOf(r *store.Record) *Decision {
-	var doc struct {
-		Decision, By, Reason, Message, Reference, From string
-
-		MayHaveArrived bool `json:"may_have_arrived"`
-	}
-	if r.Type == store.ActionRequested || !strings.Contains(r.Detail, `"by":`) || history.Decode(r.Detail, &doc) != nil {
-		return nil
-	}
-	if doc.By == "" || doc.By == history.ByLookup || doc.By == history.BySetting {
+	doc, isSigned := signedDetail(r)
+	if !isSigned {
 		return nil
 	}
 

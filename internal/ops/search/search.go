@@ -185,15 +185,16 @@ func (s Search) hits(t *jobs.Timeline, findings map[string]match.Finding) (hits 
 		return hits
 	}
 
+	best := bestOf(findings)
 	isByGiveUp := findings[ofGiveUp].Grade != match.None
 	if t.Err != nil || len(t.Job.Actions) == 0 || (isByGiveUp && !s.findsJobs()) {
-		add(nil, nil, bestOf(findings))
+		add(nil, nil, best)
 		return s.perJob(hits)
 	}
 
 	for _, a := range t.Actions() {
 		if isByGiveUp {
-			add(a, nil, bestOf(findings))
+			add(a, nil, best)
 		} else {
 			add(a, nil, findings[a.ID])
 		}

@@ -37,13 +37,7 @@ func valuesOf(records []*store.Record, hide bool) iter.Seq[payload.Field] {
 // withoutOperators returns the events that name no operator, and the one with the ID except. The
 // holds around a stop aren't decisions, but they repeat its author and reason.
 func withoutOperators(records []*store.Record, except string) []*store.Record {
-	return slices.DeleteFunc(slices.Clone(records), func(r *store.Record) bool {
-		var doc struct{ By string }
-		if r.EventID == except || r.Type == store.ActionRequested || !strings.Contains(r.Detail, `"by":`) || history.Decode(r.Detail, &doc) != nil {
-			return false
-		}
-		return doc.By != "" && doc.By != history.ByLookup && doc.By != history.BySetting
-	})
+	return slices.DeleteFunc(slices.Clone(records), func(r *store.Record) bool { return r.EventID != except && jobs.IsSigned(r) })
 }
 
 // valueList passes values to an iterator's function, until that has had enough.
