@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -152,7 +153,21 @@ func (r *incident) releaseAndPause(handle func(job string)) runbook {
 // cancel does a dry run, which must find something, and repeats it with the flags that it prints.
 func (r *incident) cancel(command []string) {
 	flags := regexp.MustCompile(`--count \d+ --until \S+`).FindString(runAt(r.t, r.address, exitOK, command...))
-	r.t.Log(runAt(r.t, r.address, exitOK, slices.Concat(command, strings.Fields(flags+byAda))...))
+	var out strings.Builder
+	status := run(r.t.Context(), slices.Concat(command, strings.Fields(flags+byAda+" --log "+r.address)), &out, &out)
+	r.t.Log(&out)
+	if status == exitOK {
+		return
+	}
+
+	// Lookups go on during a pause, so one can confirm a request after the dry run. That is the only
+	// reason for which the command may fail here.
+	require.Equal(r.t, exitFailure, status)
+	skipped := regexp.MustCompile(`(?s)(\d+) skipped\.\n.*since you looked\. Affected: ([^.]+)\.`).FindStringSubmatch(out.String())
+	require.NotNil(r.t, skipped)
+	actions := strings.Split(skipped[2], ", ")
+	require.Equal(r.t, skipped[1], strconv.Itoa(len(actions)))
+	require.Subset(r.t, slices.Collect(maps.Keys(r.service.effects())), actions)
 }
 
 func (r *incident) requireNoMatch(dryRun []string) {
