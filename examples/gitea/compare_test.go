@@ -21,6 +21,7 @@ import (
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/receipt"
+	"github.com/intentlog/intentlog/recovery"
 	"github.com/intentlog/intentlog/store/sqlitestore"
 	"github.com/intentlog/intentlog/worker"
 )
@@ -29,6 +30,9 @@ var (
 	compare = flag.Bool("compare", false, "run TestComparison, which takes 5 to 20 minutes")
 	seed    = flag.Uint64("seed", 1, "selects the faults of TestComparison")
 )
+
+// Some delays must outlast the wait of AtLeastOnce, or it couldn't make a duplicate.
+const longestDelay = 5 * time.Minute
 
 // TestComparison runs four programs under the same faults, each with its own Gitea, and prints a
 // table. To run it, use "make comparison".
@@ -42,12 +46,11 @@ func TestComparison(t *testing.T) {
 	}
 	needGitea(t)
 
-	// Some delays must outlast the wait of AtLeastOnce, or it couldn't make a duplicate.
-	f := faults{jobs: 150, seed: *seed, spoiled: 0.18, maxDelay: 5 * time.Minute}
+	f := faults{jobs: 150, seed: *seed, spoiled: 0.18, maxDelay: longestDelay}
 	rows := []struct{ program, label, cells string }{
 		{program: "retry", label: "a plain retry loop"},
 		{program: "search", label: "search first, and then create"},
-		{program: "example", label: "intentlog, with that search as its lookup"},
+		{program: "run", label: "`recovery.Run`, with that search as its lookup"},
 		{program: "worker", label: "the same in a `Worker`, with `AtLeastOnce`"},
 	}
 
@@ -77,8 +80,8 @@ func measure(t *testing.T, program string, f faults) string {
 	tr := newTrial(t, startServer(t, "db"), f)
 
 	var reviews []intentlog.Hold
-	if program == "example" {
-		_, reviews = tr.runExample()
+	if program == "run" {
+		_, reviews = tr.runAndSettle(program)
 	} else {
 		tr.runUnderFaults(program, func(exit error) bool { return exit == nil })
 	}
@@ -101,7 +104,7 @@ func measure(t *testing.T, program string, f faults) string {
 
 	// The other figures depend on timing.
 	require.Zero(t, lost, "lost tickets")
-	if program == "example" {
+	if program == "run" {
 		require.Zero(t, duplicates, "duplicate tickets")
 	}
 
@@ -111,14 +114,47 @@ func measure(t *testing.T, program string, f faults) string {
 	return fmt.Sprintf("%d | %d | %d", duplicates, lost, len(reviews))
 }
 
-// runRival runs one of the programs that the example is compared with. It returns nil when nothing
-// is left to do.
-func runRival(program, file string, jobs []string) error {
+// runCompared runs one of the four programs. It returns nil when nothing is left to do.
+func runCompared(program, file string, jobs []string) error {
 	t := &tracker{url: os.Getenv("GITEA_URL"), repo: os.Getenv("GITEA_REPO"), token: os.Getenv("GITEA_TOKEN"), bot: "bot"}
-	if program == "worker" {
+	switch program {
+	case "run":
+		return runLoop(context.Background(), t, file, jobs)
+	case "worker":
 		return runWorker(context.Background(), t, file, jobs)
 	}
 	return runBaseline(context.Background(), t, file, jobs, program == "search")
+}
+
+// runLoop files the tickets as the example does, but beside recovery.Run, as a server would.
+func runLoop(ctx context.Context, t *tracker, file string, jobs []string) error {
+	log, err := sqlitestore.Open(ctx, file, nil)
+	if err != nil {
+		return err
+	}
+	defer log.Close()
+	t.log = log
+
+	var loop sync.WaitGroup
+	defer loop.Wait()
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	loop.Go(func() {
+		_ = recovery.Run(ctx, log, t.findTicket, &recovery.Options{ // It logs its errors.
+			Targets:       intentlog.Targets{"gitea": t.target()},
+			LookupTimeout: 2 * time.Minute, // as in recoverTickets
+			Retry: func(ctx context.Context, claim *recovery.Claim) error {
+				_, err := claim.Send(ctx)
+				return err
+			},
+		})
+	})
+
+	if err := t.fileTickets(ctx, io.Discard, jobs); err != nil {
+		return err
+	}
+	time.Sleep(longestDelay) // Run keeps retrying, and finds the late tickets.
+	return nil
 }
 
 // runWorker files the tickets with a Worker that resends a request if findTicket doesn't find its

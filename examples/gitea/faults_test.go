@@ -104,10 +104,11 @@ func (tr *trial) runOnce(ctx context.Context, program, url string) (string, erro
 	return string(output), err
 }
 
-// runExample runs the example under faults until it has tried every job, and then without faults
-// until every job is either confirmed or needs manual review. It returns the log and those holds.
-func (tr *trial) runExample() (store.Store, []intentlog.Hold) {
-	tr.runUnderFaults("example", func(error) bool {
+// runAndSettle runs a program under faults until it has tried every job. It then runs the example
+// on the same log without faults, until every job is either confirmed or needs manual review. It
+// returns the log and those holds.
+func (tr *trial) runAndSettle(program string) (store.Store, []intentlog.Hold) {
+	tr.runUnderFaults(program, func(error) bool {
 		tr.mu.Lock()
 		defer tr.mu.Unlock()
 		return len(tr.posts) == tr.jobs

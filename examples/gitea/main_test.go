@@ -50,7 +50,7 @@ func TestMain(m *testing.M) {
 
 	if program == "example" {
 		main()
-	} else if err := runRival(program, os.Args[2], os.Args[3:]); err != nil {
+	} else if err := runCompared(program, os.Args[2], os.Args[3:]); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
@@ -311,7 +311,7 @@ func testTextSearch(t *testing.T, s *server) {
 // The example files tickets under faults, and is judged by what Gitea has stored.
 func testFaults(t *testing.T, s *server) {
 	tr := newTrial(t, s, faults{jobs: 28, seed: 1, spoiled: 0.3, maxDelay: 3 * time.Second})
-	log, reviews := tr.runExample()
+	log, reviews := tr.runAndSettle("example")
 	t.Logf("%d of %d tickets need manual review", len(reviews), tr.jobs)
 	require.NotEmpty(t, reviews, "two requests were lost when the program was killed")
 
