@@ -52,7 +52,11 @@ func openLab(ctx context.Context, v flinktest.Version, lake bool) (_ *lab, err e
 		l.flink, err = flinktest.Start(ctx, flinktest.Options{Version: v, QuickStart: true, Lake: lake})
 		started <- err
 	}()
-	l.fluss, err = flusstest.StartCluster(ctx, flusstest.ClusterOptions{QuickStart: true, Lake: lake, Config: map[string]string{
+	var servers string
+	if lake { // They must match the job that fills the lakehouse.
+		servers = flusstest.OldVersion
+	}
+	l.fluss, err = flusstest.StartCluster(ctx, flusstest.ClusterOptions{Version: servers, QuickStart: true, Lake: lake, Config: map[string]string{
 		// By default, the cases would have to wait ten minutes for a snapshot.
 		"kv.snapshot.interval": "1s",
 		// Make segments fill up and move to remote storage quickly, too.

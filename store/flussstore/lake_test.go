@@ -72,7 +72,7 @@ func TestJavaLookupWithLakehouse(t *testing.T) {
 // for lack of a database.
 func TestCreateWithIceberg(t *testing.T) {
 	testenv.Long(t)
-	c := flusstest.NewCluster(t, flusstest.ClusterOptions{Lake: true, QuickStart: true, Config: map[string]string{
+	c := flusstest.NewCluster(t, flusstest.ClusterOptions{Version: flusstest.OldVersion, Lake: true, QuickStart: true, Config: map[string]string{
 		"datalake.format": "iceberg", "datalake.iceberg.type": "hadoop", "datalake.iceberg.warehouse": t.TempDir(),
 		"zookeeper.client.session-timeout": "20s",
 	}})

@@ -33,9 +33,8 @@ import (
 // Version is the release of the Fluss servers that a [Cluster] runs. INTENTLOG_FLUSS selects another.
 var Version = cmp.Or(os.Getenv("INTENTLOG_FLUSS"), "1.0.0")
 
-// pluginVersion replaces Version in a cluster with a lakehouse or S3. Plugins must match the servers,
-// and so must the job of package flinktest that fills the lakehouse.
-const pluginVersion = "0.9.1-incubating"
+// OldVersion is the other release that is supported.
+const OldVersion = "0.9.1-incubating"
 
 //go:embed cluster_pom.xml
 var clusterPOM []byte
@@ -45,11 +44,7 @@ var lakePOM []byte
 
 // jars returns the servers' jars, and then those of their plugins.
 func (o ClusterOptions) jars() []javatest.Bundle {
-	version := Version
-	if o.Lake || o.S3 {
-		version = pluginVersion
-	}
-
+	version := cmp.Or(o.Version, Version)
 	server := javatest.Bundle{Name: "fluss-server", POM: clusterPOM, Properties: []string{"fluss.version=" + version}}
 	if o.S3 {
 		server.Standalone = []string{"org.apache.fluss:fluss-fs-s3:" + version}
@@ -59,12 +54,18 @@ func (o ClusterOptions) jars() []javatest.Bundle {
 	}
 
 	plugin := "org.apache.fluss:fluss-lake-" + cmp.Or(o.Config["datalake.format"], "paimon") + ":" + version
-	return []javatest.Bundle{server, {Name: "fluss-lake", POM: lakePOM, Standalone: []string{plugin}}}
+	paimon := "2.0.0" // Each release's plugin is built for one release of Paimon.
+	if version == OldVersion {
+		paimon = "1.3.1"
+	}
+	return []javatest.Bundle{server, {Name: "fluss-lake", POM: lakePOM, Properties: []string{"paimon.version=" + paimon}, Standalone: []string{plugin}}}
 }
 
 // ClusterOptions configures a cluster. The zero value selects one tablet server, a replication
 // factor of 1, and no authentication.
 type ClusterOptions struct {
+	// Version is the release of the servers and their plugins. Defaults to [Version].
+	Version string
 	// TabletServers is the number of tablet servers. Defaults to 1.
 	TabletServers int
 	// ReplicationFactor applies to tables that don't set their own. Defaults to 1.

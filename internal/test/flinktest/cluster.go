@@ -29,14 +29,13 @@ const (
 //go:embed pom.xml
 var pom []byte
 
-// release returns the Flink release and the connector's jars. The connector of Fluss
-// 1.0 is published only in parts, which are built for Flink 1.20.
+// release returns the Flink release and the connector's jars.
 func (v Version) release() (flink string, connector []string) {
 	switch v {
 	case Flink22:
 		return "2.2.0", []string{"org.apache.fluss:fluss-flink-2.2:0.9.1-incubating"}
 	case Flink120Fluss1:
-		return "1.20.3", []string{"org.apache.fluss:fluss-flink-common:1.0.0", "org.apache.fluss:fluss-client:1.0.0"}
+		return "1.20.3", []string{"org.apache.fluss:fluss-flink-1.20:1.0.0"}
 	}
 	return "1.20.3", []string{"org.apache.fluss:fluss-flink-1.20:0.9.1-incubating"}
 }
@@ -54,12 +53,6 @@ func (v Version) bundle() javatest.Bundle {
 	flink, connector := v.release()
 	return javatest.Bundle{Name: "flink-" + v.String(), POM: pom, Properties: []string{"flink.version=" + flink}, Standalone: connector}
 }
-
-// Flink discovers connectors through this service file, which the 1.0 connector's jars lack.
-const (
-	factoryFile = "META-INF/services/org.apache.flink.table.factories.Factory"
-	factory     = "org.apache.fluss.flink.catalog.FlinkCatalogFactory\n"
-)
 
 // Options configures a cluster.
 type Options struct {
@@ -133,9 +126,6 @@ func (c *Cluster) start(ctx context.Context) error {
 	}
 	c.dir = dir
 	c.release = append(c.release, release)
-	if c.options.Version == Flink120Fluss1 {
-		c.classPath += string(os.PathListSeparator) + dir
-	}
 	ports, release, err := javatest.Ports(3)
 	if err != nil {
 		return err
@@ -147,9 +137,7 @@ func (c *Cluster) start(ctx context.Context) error {
 	if err := errors.Join(
 		os.MkdirAll(c.confDir(), 0o755),
 		os.MkdirAll(filepath.Join(dir, "tmp"), 0o755),
-		os.MkdirAll(filepath.Dir(filepath.Join(dir, factoryFile)), 0o755),
 		os.WriteFile(filepath.Join(c.confDir(), "config.yaml"), config(dir, ports[0], ports[1]), 0o644),
-		os.WriteFile(filepath.Join(dir, factoryFile), []byte(factory), 0o644),
 	); err != nil {
 		return err
 	}

@@ -2,7 +2,7 @@
 // JobManager, the TaskManagers and the SQL gateway each run in their own JVM. Maven downloads the
 // jars once, to the user's cache directory.
 //
-//	c := flinktest.Shared(t, flinktest.Flink120)
+//	c := flinktest.Shared(t, flinktest.Flink120Fluss1)
 //	s, err := c.OpenSession(ctx)
 //	results, err := s.Run(ctx, "CREATE CATALOG ...; INSERT ...; SELECT ...;")
 //
