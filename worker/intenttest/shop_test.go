@@ -59,6 +59,17 @@ func markPaid(ctx context.Context, tx *sql.Tx, o store.Outcome) error {
 	return err
 }
 
+// recoverOnce makes one pass of the recovery loop.
+func recoverOnce(ctx context.Context, log store.Store, pay *intenttest.Service) error {
+	return recovery.RunOnce(ctx, log, nil, &recovery.Options{
+		Targets: intentlog.Targets{"payments": pay.Target()},
+		Retry: func(ctx context.Context, claim *recovery.Claim) error {
+			_, err := claim.Send(ctx)
+			return err
+		},
+	})
+}
+
 func TestLostResponseIsRecovered(t *testing.T) {
 	pay := intenttest.NewService(t, contract)
 	log := memstore.New(nil)
@@ -67,13 +78,7 @@ func TestLostResponseIsRecovered(t *testing.T) {
 	_, err := recovery.Send(t.Context(), log, charge.WithAction("order-1", "charge"), pay.Target(), nil)
 	require.Error(t, err)
 
-	require.NoError(t, recovery.RunOnce(t.Context(), log, nil, &recovery.Options{
-		Targets: intentlog.Targets{"payments": pay.Target()},
-		Retry: func(ctx context.Context, claim *recovery.Claim) error {
-			_, err := claim.Send(ctx)
-			return err
-		},
-	}))
+	require.NoError(t, recoverOnce(t.Context(), log, pay))
 	_, err = recovery.Receipt(t.Context(), log, "order-1", "charge")
 	require.NoError(t, err)
 	require.Len(t, pay.Effects(), 1)
@@ -135,13 +140,8 @@ func TestOrderIsMarkedPaid(t *testing.T) {
 	defer log.Close()
 
 	pay := intenttest.NewService(t, contract)
-	w, err := worker.Open(ctx, log, &worker.Options{Targets: intentlog.Targets{"payments": pay.Target()}})
-	require.NoError(t, err)
-	defer w.Close()
-
 	require.NoError(t, placeOrder(ctx, db, "order-1"))
-	_, err = w.RunOnce(ctx)
-	require.NoError(t, err)
+	require.NoError(t, recoverOnce(ctx, log, pay))
 	require.Eventually(t, func() bool {
 		var paid bool
 		return db.QueryRowContext(ctx, "SELECT paid FROM orders").Scan(&paid) == nil && paid
