@@ -6,6 +6,7 @@
 //	go run ./examples/flusscluster    # in another terminal, unless you have a cluster
 //	go run ./examples/fluss -bootstrap 127.0.0.1:9123 -create
 //	go run ./examples/fluss -bootstrap 127.0.0.1:9123
+//	go run ./cmd/intentctl --log fluss://127.0.0.1:9123/intentlog.fluss_example trace order-1729
 package main
 
 import (
