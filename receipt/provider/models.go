@@ -84,7 +84,8 @@ func parseOpenAIResponse(_ receipt.Request, resp receipt.Response) (*receipt.Rec
 
 // Anthropic returns the contract for Anthropic's API, which documents neither idempotency keys nor
 // a lookup. Its base URL is https://api.anthropic.com, so paths look like /v1/messages. Send your
-// API key in the X-Api-Key header.
+// API key in the X-Api-Key header. Version 2 of anthropic-sdk-go sends it as a bearer token instead,
+// so with that, use intentlog.Bearer as Target.Auth.
 //
 // The effect of a request is its cost, together with the response that your program acts on.
 // Invalid requests are rejected. Recovery keeps retrying while the API is overloaded (529), and

@@ -16,7 +16,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/sqs"
 	"github.com/aws/aws-sdk-go-v2/service/sts"
 	"github.com/bradleyfalzon/ghinstallation/v2"
-	"github.com/google/go-github/v93/github"
+	"github.com/google/go-github/v94/github"
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/receipt"
@@ -64,7 +64,7 @@ func githubAppClient(below bool) client {
 		return t
 	}
 	create := func(ctx context.Context, hc *http.Client) (string, error) {
-		c, err := github.NewClient(github.WithHTTPClient(hc))
+		c, err := github.NewClient(github.WithTransport(hc.Transport))
 		if err != nil {
 			return "", err
 		}

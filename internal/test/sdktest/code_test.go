@@ -8,9 +8,9 @@ import (
 	"strings"
 
 	"github.com/Khan/genqlient/graphql"
-	"github.com/anthropics/anthropic-sdk-go"
-	anthropicoption "github.com/anthropics/anthropic-sdk-go/option"
-	"github.com/google/go-github/v93/github"
+	"github.com/anthropics/anthropic-sdk-go/v2"
+	anthropicoption "github.com/anthropics/anthropic-sdk-go/v2/option"
+	"github.com/google/go-github/v94/github"
 	"github.com/openai/openai-go/v4"
 	"github.com/openai/openai-go/v4/option"
 	"github.com/vektah/gqlparser/v2/gqlerror"
@@ -22,7 +22,7 @@ import (
 )
 
 func setupGitHub(w *worker.Worker) (*github.Client, error) {
-	return github.NewClient(github.WithHTTPClient(w.Client()), github.WithAuthToken("ghp_test"))
+	return github.NewClient(github.WithTransport(w.Client().Transport), github.WithAuthToken("ghp_test"))
 }
 
 func githubClient() client {
@@ -132,7 +132,7 @@ func anthropicClient() client {
 	}
 	return client{
 		name: "anthropic-sdk-go", pattern: "POST /v1/messages",
-		target: intentlog.Target{Contract: provider.Anthropic(), Auth: intentlog.HeaderAuth("X-Api-Key", "sk-ant-test")},
+		target: intentlog.Target{Contract: provider.Anthropic(), Auth: intentlog.Bearer("sk-ant-test")},
 		vendor: vendor{
 			header: [2]string{"Request-Id", "req_1"},
 			done: func(w http.ResponseWriter, r *http.Request, e effect, pad string) {
