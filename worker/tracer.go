@@ -57,7 +57,9 @@ type Span struct {
 	// First is the Traceparent of the call that recorded the action, perhaps in another process.
 	First string
 
-	Events int // number of events; for append only
+	// Events is the number of events of an append. It is 0 for the append that checks for pauses,
+	// whose span starts only once it has failed.
+	Events int
 }
 
 // traceAction starts a span that ends with the outcome of an action.

@@ -2,8 +2,10 @@ package worker_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -14,6 +16,7 @@ import (
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/receipt"
+	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/memstore"
 	"github.com/intentlog/intentlog/worker"
 )
@@ -55,6 +58,33 @@ func (n *recordingTracer) Traceparent(ctx context.Context) string {
 }
 
 type spanKey struct{}
+
+// If a full disk fails the check for pauses, a call gets no further, so the alert on failed appends
+// has only that check to go by. A check that succeeds must not pass for an append that works.
+func TestTracerSeesFailedPauseCheck(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var isFull atomic.Bool
+		st := memstore.New(&memstore.Options{Fault: func(op, _ string, _ []store.Event) (before, after error) {
+			if op == "Append" && isFull.Load() {
+				return errors.New("disk full"), nil
+			}
+			return nil, nil
+		}})
+		seen := &recordingTracer{}
+		w := open(t, st, "w", (&fakeService{}).target(receipt.Contract{}), func(o *worker.Options) { o.Tracer = seen })
+		for _, job := range []string{"first", "second"} {
+			_, err := w.Do(t.Context(), job, "charge", pay(1))
+			require.NoError(t, err)
+			time.Sleep(2 * time.Second) // The next call checks again.
+		}
+		require.NotContains(t, strings.Join(seen.lines, "\n"), "append 0 events")
+
+		isFull.Store(true)
+		_, err := w.Do(t.Context(), "third", "charge", pay(1))
+		require.ErrorContains(t, err, "disk full")
+		require.Contains(t, strings.Join(seen.lines, "\n"), "append 0 events: disk full")
+	})
+}
 
 func TestTracerSteps(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
