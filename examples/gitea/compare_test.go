@@ -27,7 +27,7 @@ import (
 )
 
 var (
-	compare = flag.Bool("compare", false, "run TestComparison, which takes 5 to 20 minutes")
+	compare = flag.Bool("compare", false, "run TestComparison, which takes 5 to 25 minutes")
 	seed    = flag.Uint64("seed", 1, "selects the faults of TestComparison")
 )
 
@@ -42,7 +42,7 @@ const longestDelay = 5 * time.Minute
 // asks for no review.
 func TestComparison(t *testing.T) {
 	if !*compare {
-		t.Skip("it takes 5 to 20 minutes; run it with -compare")
+		t.Skip("it takes 5 to 25 minutes; run it with -compare")
 	}
 	needGitea(t)
 
