@@ -159,8 +159,8 @@ func (r *reading) read(ctx context.Context, e *Engine, previous *reading) error 
 			return nil
 		}
 		if !errors.Is(err, store.ErrConflict) {
-			// Calls now fail before their own appends, so alerts need this one. Only a failure gets
-			// a span, because a success stores nothing, and would hide that other appends fail.
+			// The call won't get to its own append, so alerts need this one. Only a failure gets a
+			// span, because a success stores nothing, and would hide that other appends fail.
 			_, end := e.Options.Trace(ctx, Span{Kind: "append"})
 			end(err)
 			return fmt.Errorf("read job %q: %w", ids.Pauses, err)
