@@ -8,7 +8,7 @@ import (
 	"github.com/intentlog/intentlog/internal/ops/filters"
 )
 
-// moment is a flag for one end of an [filters.Period]. It stays text, because an age counts from the
+// moment is a flag for one end of a [filters.Period]. It stays text, because an age counts from the
 // dry run.
 type moment string
 

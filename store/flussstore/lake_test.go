@@ -69,7 +69,7 @@ func TestJavaLookupWithLakehouse(t *testing.T) {
 }
 
 // Unlike Paimon, Iceberg refuses a second attempt to create a table, so the first one must not fail
-// for lack of a database.
+// for lack of a database. The plugin for Iceberg is that of Fluss 0.9.1, and the servers must match.
 func TestCreateWithIceberg(t *testing.T) {
 	testenv.Long(t)
 	c := flusstest.NewCluster(t, flusstest.ClusterOptions{Version: flusstest.OldVersion, Lake: true, QuickStart: true, Config: map[string]string{

@@ -2,7 +2,6 @@ package explain
 
 import (
 	"context"
-	"strings"
 	"time"
 
 	"github.com/intentlog/intentlog/internal/decide"
@@ -55,7 +54,11 @@ func PauseNote(ctx context.Context, log store.WorkerStore, t *jobs.Timeline) str
 	if p == nil {
 		return ""
 	}
-	return display.Sentence(Signed("Nothing is sent for this job while "+strings.Replace(WithVerb(p.Target, "is", "are"), "All ", "all ", 1)+" paused", "", p.Owners))
+	verb := "is"
+	if p.Target == "*" {
+		verb = "are"
+	}
+	return display.Sentence(Signed("Nothing is sent for this job while "+PatternName(p.Target)+" "+verb+" paused", "", p.Owners))
 }
 
 // pauseChanged describes the claim for a pause or a resume.
