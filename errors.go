@@ -77,8 +77,8 @@ var (
 	// trying. It occurs only if the target sets [InDoubt].
 	ErrAbandoned = errors.New("abandoned; the request may have taken effect")
 	// ErrActionReused reports that the name was already used for an effect in the
-	// same run of a job, or in the same Worker.Call. Use a new name only for a separate
-	// effect.
+	// same run of a job, in the same Worker.Call, or under the same context from worker.WithID. Use
+	// a new name only for a separate effect.
 	ErrActionReused = errors.New("action name already used in this run")
 	// ErrActionRenamed reports that an action's name seems to have changed between two runs of a
 	// job, because an earlier run recorded an equal request under another name. The new request was
@@ -100,8 +100,9 @@ var (
 	// sent nothing, but an earlier one may have performed the action.
 	ErrMisplaced = errors.New("call not allowed here")
 	// ErrUnknownTarget reports that the worker has no target with this name, or that
-	// worker.Options.FindTarget failed. Nothing was recorded. [IsPermanent] is false for it,
-	// because FindTarget or another worker may find the target later.
+	// worker.Options.FindTarget failed, or that a write through Worker.Wrap fits no single target.
+	// Nothing was recorded. [IsPermanent] is false for it, because FindTarget or another worker may
+	// find the target later.
 	ErrUnknownTarget = errors.New("unknown target")
 	// ErrClosed reports that the worker is shutting down or already closed. The request may have
 	// taken effect, so call again with the same names on another worker. If the action is known to

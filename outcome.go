@@ -72,7 +72,8 @@ func (h Hold) LogValue() slog.Value {
 //
 // Don't retry under another name, because the request could then take effect twice. That is true
 // even if MayHaveArrived is false: no request has been processed so far, but recovery will send one
-// unless you withdraw it with recovery.Cancel or Worker.Cancel.
+// unless you withdraw it with recovery.Cancel or Worker.Cancel. Only for an action of Worker.Wrap,
+// that is left to the next call with its ID.
 //
 // Use [errors.AsType] to get at the fields. To test for a reason, compare the Reason field;
 // errors.Is doesn't match it.
@@ -111,6 +112,9 @@ func (e *HeldError) Error() string {
 	if e.Reason == receipt.ReasonUnclearRefusal {
 		text += "; the contract doesn't declare this response final (for a 4xx status, see HTTP.FinalStatuses), " +
 			"so check with the service whether any request took effect, and record the answer with Resolve or intentctl"
+	}
+	if e.Reason == receipt.ReasonAwaitingCall {
+		text += "; no worker will send it, so make the same call again, or cancel the action"
 	}
 	if e.Cause != nil && !strings.Contains(text, e.Cause.Error()) {
 		text += "; " + e.Cause.Error()
@@ -213,6 +217,11 @@ type Resolution struct {
 	// receipt. It is optional, allowed only with [Confirm], and must be one printable line of at
 	// most 256 bytes.
 	Reference string
+	// Response stands in for the service's response, if that was lost. A repeated call through
+	// Worker.Wrap or Worker.Call then gets it instead of [receipt.ErrNoBody]. It is optional and
+	// allowed only with [Confirm], and is refused if the service's own response is recorded. Its
+	// status must be a 2xx, and defaults to 200. Without a Content-Type, its body must be JSON.
+	Response *receipt.Response
 }
 
 // Cancellation says who cancels an action, gives up a job or pauses a target, and why. All fields are

@@ -23,6 +23,10 @@ const (
 	// end of that pause. It is never recorded in the log.
 	ReasonPaused Reason = "paused"
 
+	// ReasonAwaitingCall means that a request of Worker.Wrap waits for its program to make the same
+	// call again. Recovery never sends it, so queue its message again, or cancel the action.
+	ReasonAwaitingCall Reason = "awaiting_call"
+
 	// These resolve themselves once the configuration is corrected.
 	ReasonUnknownTarget      Reason = "unknown_target"      // the program has no target that accepts the request
 	ReasonNewerVersion       Reason = "newer_version"       // the job was written by a newer version of this library

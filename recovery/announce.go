@@ -100,7 +100,11 @@ func (l *loop) announce(ctx context.Context, d Decision, outcome error, wasSent 
 		l.review(ctx, d, held.Hold)
 	case !held.AutoResolves && d.plan.AutoResolves: // The next pass looks the retry up, and asks for a review if that doesn't help.
 	case l.hasStalled(ctx, d, now) && l.isFirst(d, stalled):
-		l.logger.ErrorContext(ctx, "stalled", "decision", d, "error", describe(outcome), "hint", "fix the cause, and leave the request to recovery")
+		hint := "fix the cause, and leave the request to recovery"
+		if d.plan.Wrapped {
+			hint = "only its program sends it, so queue its message again, or cancel it"
+		}
+		l.logger.ErrorContext(ctx, "stalled", "decision", d, "error", describe(outcome), "hint", hint)
 		hold := held.Hold
 		hold.AutoResolves = true // Whatever the reason of a retry's hold is, recovery keeps retrying.
 		l.alerts.add(hold)

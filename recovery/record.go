@@ -322,5 +322,9 @@ func Cancel(ctx context.Context, log store.Store, job, name string, c intentlog.
 // evidence is contradictory. A hold with [receipt.ReasonDuplicateEffect] can only be closed with
 // [intentlog.Confirm].
 func Resolve(ctx context.Context, log store.Store, hold string, r intentlog.Resolution) error {
-	return engine.New(log, engine.Options{}).Resolve(ctx, engine.ResolutionOf(hold, r))
+	detail, err := engine.ResolutionOf(hold, r)
+	if err != nil {
+		return err
+	}
+	return engine.New(log, engine.Options{}).Resolve(ctx, detail)
 }

@@ -52,7 +52,8 @@ func (w *Worker) Holds(ctx context.Context) ([]intentlog.Hold, error) {
 //
 // Resolve itself sends nothing. [Worker.Run] carries out a Resend within about a second, and so do
 // [Worker.RunOnce] and the next call for the action. A Resend that is chosen while the idempotency
-// key is valid lapses if the key expires before the request is sent.
+// key is valid lapses if the key expires before the request is sent. An action of [Worker.Wrap] is
+// only ever sent by its next call.
 func (w *Worker) Resolve(ctx context.Context, hold string, r intentlog.Resolution) error {
 	leave, err := w.enter()
 	if err != nil {
@@ -60,7 +61,11 @@ func (w *Worker) Resolve(ctx context.Context, hold string, r intentlog.Resolutio
 	}
 	defer leave()
 
-	if err := w.engine.Resolve(ctx, engine.ResolutionOf(hold, r)); err != nil {
+	detail, err := engine.ResolutionOf(hold, r)
+	if err != nil {
+		return err
+	}
+	if err := w.engine.Resolve(ctx, detail); err != nil {
 		return err
 	}
 

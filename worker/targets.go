@@ -132,6 +132,12 @@ func (all *targets) warnReplacedKey(ctx context.Context, target string) {
 		`if it fetches tokens, do that in Target.Auth; if it changes the key, set yours in the intent or with HTTP.Key, or set HTTP.KeyHeader to "-" if the service has no keys`)
 }
 
+// warnUnprotected warns that a wrapped client has made a write without an ID.
+func (all *targets) warnUnprotected(ctx context.Context, target string) {
+	all.warnOnce(ctx, target, "a write without an ID is sent unrecorded, so it can take effect twice; "+
+		"pass it a context from worker.WithID, or if it has no effect, list it in the contract's HTTP.NoEffect")
+}
+
 func (all *targets) warnOnce(ctx context.Context, target, message string, args ...any) {
 	_, warned := all.warned.LoadOrStore([2]string{target, message}, true)
 	if !warned {

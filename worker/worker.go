@@ -82,7 +82,8 @@ type Options struct {
 	// workers divide the holds among themselves.
 	//
 	// A hold that needs a decision is reported within seconds. One that may resolve automatically,
-	// or whose target another worker may know, is reported after a minute. While new holds keep
+	// or whose target another worker may know, is reported after a minute. For an action of
+	// [Worker.Wrap], which waits for a redelivery, the former takes an hour. While new holds keep
 	// arriving, they are reported in batches, up to 5 minutes apart. A hold is usually reported
 	// once, and again if it later needs a decision, after a restart, or when another worker has
 	// processed it.

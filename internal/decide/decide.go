@@ -29,6 +29,9 @@ type Facts struct {
 	// the same log may have one.
 	OthersMayLookUp bool
 
+	// IsCall reports that the caller has asked for this very action, and isn't just recovering it.
+	IsCall bool
+
 	// What only the caller knows.
 	Unused   bool      // the caller holds the action's grant, and no request under it was processed
 	Response *Result   // the result of the caller's last request; nil if it sent none
@@ -125,6 +128,12 @@ func Next(f Facts) Step {
 	}
 
 	step := f.next()
+	switch {
+	case f.Action.Wrapped && f.IsCall:
+		step = f.paceCall(step)
+	case f.Action.Wrapped:
+		step = f.leaveToCall(step)
+	}
 	if step.Verb == Send && f.retryAfterLeft() > 0 {
 		return f.awaitRetryAfter()
 	}
@@ -207,7 +216,7 @@ func (f Facts) whileInDoubt() Step {
 		return f.awaitRepeat()
 	case f.Terms.Repeatable:
 		return f.send("the contract declares the request repeatable")
-	case f.Lookup.Failed():
+	case f.Lookup.Failed() && !f.retriesDespiteLookup():
 		return f.hold(f.Lookup.Reason)
 	case f.KeyLeft() > 0:
 		return f.send("the idempotency key is still valid")
@@ -286,6 +295,9 @@ func Later(f Facts, cause *Result) Step {
 	isErrorPage := reason == receipt.ReasonUnexpectedResponse && !later.wasUnexpected()
 	if isErrorPage && f.InDoubt == intentlog.AtLeastOnce && f.RetryableFor() <= 0 {
 		reason = receipt.ReasonTransport // As after a 5xx, the next step is a lookup or a resend.
+	}
+	if later.onlyAwaitsCall(reason) {
+		reason = receipt.ReasonAwaitingCall
 	}
 	return f.addFailures(later.untilNextResend(later.hold(reason)))
 }

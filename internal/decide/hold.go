@@ -157,6 +157,9 @@ func (f Facts) holdWait(reason receipt.Reason) time.Duration {
 	if reason == receipt.ReasonUnknownTarget && !f.heldFor(reason) {
 		wait = first // A worker that knows the target should get its turn before anyone is alerted.
 	}
+	if reason == receipt.ReasonAwaitingCall && !f.MayHaveArrived() {
+		wait = longest // There is nothing to look up.
+	}
 	if reason == receipt.ReasonAuth && f.Response.Is(Unprocessed) {
 		// Renewed credentials should take effect within a minute, so check often. That costs few
 		// requests, because the circuit breaker admits one probe at a time. But each probe adds

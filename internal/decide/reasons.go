@@ -29,6 +29,8 @@ var reasons = map[receipt.Reason]policy{
 	receipt.ReasonInFlight:    {transient: true, first: time.Second, longest: time.Hour},
 	receipt.ReasonAuth:        {transient: true, fromCallers: true, first: 30 * time.Second, longest: 4 * time.Hour},
 
+	receipt.ReasonAwaitingCall: {transient: true, first: time.Second, longest: time.Hour},
+
 	receipt.ReasonUnknownTarget:      {fromCallers: true, first: 5 * time.Second, longest: 2 * time.Minute}, // another worker may have it
 	receipt.ReasonMissingCredentials: {fromCallers: true, first: 30 * time.Second, longest: 10 * time.Minute},
 
@@ -54,8 +56,12 @@ func AutoResolves(reason receipt.Reason, manual bool) bool {
 	return reasons[reason].transient && !manual
 }
 
+// IsRefusal reports whether a hold's reason means that the service has refused the request.
+func IsRefusal(reason receipt.Reason) bool { return reasons[reason].refusal }
+
 // WaitsForWorker reports whether a group of jobs needs only a worker to go on, so that a pause of
 // their target is what delays them.
 func WaitsForWorker(g store.Group) bool {
-	return g.State == store.Active || (g.State == store.Held && AutoResolves(receipt.Reason(g.Reason), g.Manual))
+	reason := receipt.Reason(g.Reason)
+	return g.State == store.Active || (g.State == store.Held && AutoResolves(reason, g.Manual) && reason != receipt.ReasonAwaitingCall)
 }

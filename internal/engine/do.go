@@ -109,6 +109,7 @@ func checkNames(job, name string) error {
 // the job is still cached.
 func (j *journal) do(ctx context.Context, want *Request) (Outcome, error) {
 	want.Action = ids.Action(j.job, want.Name)
+	j.isImpatient = want.Client.IsWrapped()
 	svc, noTarget := j.engine.Service(ctx, want.Target)
 	request, invalid := j.engine.requestEvent(ctx, svc, want)
 	invalid = cmp.Or(invalid, noTarget)
@@ -170,6 +171,7 @@ func (j *journal) doMatching(ctx context.Context, want *Request, svc *Service) (
 	}
 
 	s := j.newResolver(want.Action, forCaller)
+	s.want = want
 	s.client = want.Client
 	s.isSDKRetry = want.IsSDKRetry
 	if a.Target() == want.Target {

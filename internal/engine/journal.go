@@ -33,6 +33,9 @@ type journal struct {
 	program bool // the call runs the function of a Worker.Job
 	begun   time.Time
 	lease   time.Duration // of the call's claims; zero for Options.Lease
+	// isImpatient keeps the call from waiting for another worker. A wrapped program has its own
+	// timeouts and retries.
+	isImpatient bool
 
 	// id identifies the call, and is part of its event IDs. After an unacknowledged append the call
 	// takes a new ID, so that its later events can't be confused with those that may still be
@@ -236,7 +239,7 @@ func (j *journal) deletedError() error {
 func (j *journal) await(ctx context.Context) error {
 	head := j.state.Head
 	begun := time.Now()
-	for wait := minBackoff / 5; elapsed(begun) < maxOtherWorker; wait = min(2*wait, maxBackoff/2) {
+	for wait := minBackoff / 5; !j.isImpatient && elapsed(begun) < maxOtherWorker; wait = min(2*wait, maxBackoff/2) {
 		if err := j.engine.sleep(ctx, backoff.Jitter(wait), nil); err != nil {
 			return err
 		}

@@ -19,8 +19,18 @@ import (
 )
 
 // ResolutionOf returns the detail that records a decision about a hold.
-func ResolutionOf(hold string, r intentlog.Resolution) history.Resolution {
-	return history.Resolution{Decision: string(r.Verdict), By: r.By, Reason: r.Why, Reference: r.Reference, Hold: hold}
+func ResolutionOf(hold string, r intentlog.Resolution) (history.Resolution, error) {
+	detail := history.Resolution{Decision: string(r.Verdict), By: r.By, Reason: r.Why, Reference: r.Reference, Hold: hold}
+	if r.Response == nil {
+		return detail, nil
+	}
+
+	var err error
+	detail.Response, err = history.Supply(*r.Response)
+	if err != nil {
+		return detail, fmt.Errorf("%w: %w", intent.ErrInvalid, err)
+	}
+	return detail, nil
 }
 
 // Resolve records an operator's decision about a held action. It sends no request and calls no
@@ -55,11 +65,20 @@ func (e *Engine) Resolve(ctx context.Context, r history.Resolution) error {
 		if err := s.facts(a).CheckDecision(r.Decision); err != nil {
 			return actionError(a.ID, err)
 		}
+		if r.Response != nil {
+			if err := a.CheckSupply(); err != nil {
+				return invalidError(a.ID, err)
+			}
+		}
 		if s.journal.isOtherSending(a) && !s.journal.free() {
 			return s.journal.await(ctx)
 		}
 
-		return j.append(ctx, history.Claim{}, eventAbout(a, store.HoldResolved, r))
+		events := []event{eventAbout(a, store.HoldResolved, r)}
+		if a.Wrapped && r.Decision == history.Retry { // Without a hold, it would look as if a worker were about to send it.
+			events = append(events, eventAbout(a, store.HoldUnknown, decide.HoldAfterRetry(a)))
+		}
+		return j.append(ctx, history.Claim{}, events...)
 	})
 }
 

@@ -33,6 +33,10 @@ type Outcome struct {
 	// arrived.
 	OthersMayHaveArrived bool
 
+	Wrapped  bool              // only a call through Worker.Wrap sends the action
+	Answer   history.Answer    // see [history.Action]
+	Supplied *receipt.Response // an operator's stand-in for a lost response, or nil
+
 	HoldID          string    // empty unless an operator can decide
 	LaterActions    []string  // for a contradiction: the IDs of the job's actions that follow this one
 	AutoResolves    bool      // whether the hold is expected to end without manual review
@@ -59,6 +63,8 @@ type Outcome struct {
 	IsFirstSend bool
 	// IsPlaceholder is the result of [history.Action.IsPlaceholder].
 	IsPlaceholder bool
+	// WasTried reports that the call has handed a request to its transport.
+	WasTried bool
 	// IsOwnResponse reports that the outcome comes from the response to this call's last request.
 	IsOwnResponse bool
 	// Waiting is the ID of the action that the caller asked for, if it wasn't sent because this
@@ -81,7 +87,7 @@ func recordedWith(j *history.Job, a *history.Action, req history.Request, own *r
 	out := Outcome{
 		Request: requestOf(req), Status: a.Status, Trace: req.Trace, By: a.By, OperatorRetries: a.OperatorRetries,
 		Requested: time.UnixMilli(a.RequestedMS), Since: time.UnixMilli(cmp.Or(a.SettledMS, a.RequestedMS)), IsPlaceholder: a.IsPlaceholder(),
-		sandbox: a.Sandbox,
+		sandbox: a.Sandbox, Wrapped: a.Wrapped, Answer: a.Answer, Supplied: a.SuppliedResponse(),
 	}
 
 	r := &out.Request

@@ -163,6 +163,7 @@ func (p *Plan) Decide(ctx context.Context, lookups *Lookups) {
 
 	// Apply takes the response from the job, and reads that again if it is too large to keep.
 	p.Response = receipt.Response{}
+	p.Answer = history.Answer{}
 	if s.journal.state.Size > maxPlanState {
 		s.journal.forget()
 	}

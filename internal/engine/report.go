@@ -9,7 +9,9 @@ import (
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/internal/decide"
 	"github.com/intentlog/intentlog/internal/history"
+	"github.com/intentlog/intentlog/internal/ids"
 	"github.com/intentlog/intentlog/receipt"
+	"github.com/intentlog/intentlog/store"
 )
 
 // Report records a result that the service delivered by itself, typically in a webhook. The
@@ -79,4 +81,60 @@ func (e *Engine) ReportAs(ctx context.Context, job, name string, outcome error, 
 		report := decide.OfSend(receipt.Contract{}, s.request(a), &receipt.Receipt{Reference: reference, By: by}, outcome)
 		return s.report(ctx, a, report)
 	})
+}
+
+// ReportResponse is like ReportAs for a success, and saves a response in place of one that was lost.
+// The action may already be confirmed. If the response can't be saved, nothing is recorded.
+func (e *Engine) ReportResponse(ctx context.Context, job, name string, resp *history.ResponseDoc, reference, by string) (Outcome, error) {
+	if err := errors.Join(checkNames(job, name), history.CheckOperator(by), history.CheckReference(reference)); err != nil {
+		return Outcome{}, err
+	}
+
+	j := e.newJournal(job)
+	id := ids.Action(job, name)
+	err := j.update(ctx, func() error {
+		a := j.state.Action(id)
+		switch {
+		case a == nil:
+			return intentlog.ErrNotRecorded
+		case j.madeClaim(): // An unacknowledged append was stored after all.
+			return nil
+		}
+		return j.resolverOf(a).supply(ctx, a, resp, &receipt.Receipt{Reference: reference, By: by})
+	})
+	if err != nil {
+		return Outcome{}, actionError(id, err)
+	}
+	return Recorded(j.state, j.state.Action(id)), nil
+}
+
+// supply records an operator's report of a success, together with its response.
+func (s *resolver) supply(ctx context.Context, a *history.Action, resp *history.ResponseDoc, reported *receipt.Receipt) error {
+	if err := a.CheckSupply(); err != nil {
+		return err
+	}
+
+	step, err := decide.Report(s.facts(a), decide.OfSend(receipt.Contract{}, s.request(a), reported, nil))
+	switch {
+	case err != nil:
+		return err
+	case a.Contradiction != nil:
+		return fmt.Errorf("it is held as %s; save the response with the decision confirm", a.Contradiction.Reason)
+	case step.Verb == decide.Hold || (step.Verb == decide.Done && a.Status != history.Confirmed):
+		return fmt.Errorf("%w: the action is %s, so no response was saved; check the reference, or report the success without a response, "+
+			"and then confirm its hold", intentlog.ErrContradicted, a.Status)
+	}
+	if _, err := s.whenFree(ctx, a, decide.Step{Verb: decide.Confirm}, nil); err != nil {
+		return err
+	}
+
+	var reference string
+	if step.Verb == decide.Confirm {
+		reference = step.Evidence.Receipt.Reference
+	}
+	events := []event{eventAbout(a, store.ActionConfirmed, history.EncodeSupplied(a, reference, reported.By, resp))}
+	if step.Contradiction != nil {
+		events = append(events, s.eventsOf(a, *step.Contradiction)...)
+	}
+	return s.appendStep(ctx, history.Claim{}, events)
 }

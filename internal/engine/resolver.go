@@ -37,6 +37,7 @@ type resolver struct {
 	begun   time.Time // when the resolver began, which may be long after journal.begun
 	steps   int       // steps completed so far; see [resolver.secureClaim]
 
+	want       *Request         // nil unless the caller has asked for this very action
 	client     *httpcall.Client // the SDK that waits for the response; may be nil
 	isSDKRetry bool             // see Request.IsSDKRetry
 
@@ -239,6 +240,9 @@ func (s *resolver) prepareLookup(a *history.Action) func(_ context.Context, time
 	if a.Stop != nil {
 		r.Intent.Expires = time.Now() // A lookup may be leaving the answer to a retry, which won't come.
 	}
+	if s.client.IsWrapped() && !a.SentAsRecorded && s.sendsAsIs(a) {
+		r.Intent.Header = s.want.AsSent().Header
+	}
 	span := s.span("lookup")
 	askedAt := s.journal.clock.earliest()
 	keyReplaced := s.keyReplaced || a.KeyReplaced
@@ -246,7 +250,7 @@ func (s *resolver) prepareLookup(a *history.Action) func(_ context.Context, time
 	return func(ctx context.Context, timeout time.Duration) {
 		ctx, endSpan := s.engine.Options.Trace(ctx, span)
 		s.askedAt = askedAt
-		s.lookup = s.svc.lookUp(ctx, r, s.req, timeout)
+		s.lookup = s.svc.lookUpFor(ctx, r, s.req, s.client, timeout)
 		if keyReplaced && (s.lookup.Is(decide.Absent) || s.lookup.Err == errUnsentKey) {
 			// The lookup may have asked for a key that the service never got. "No record" would
 			// invite an operator to retry.
@@ -303,7 +307,7 @@ func (s *resolver) facts(a *history.Action) decide.Facts {
 		Action: a, Expires: s.req.Expires, Terms: s.svc.terms(a, s.req), NoTarget: s.noTarget, PendingLimit: defaultPendingLimit,
 		Unused: s.journal.hasUnusedGrant(a), Response: s.response, Lookup: s.lookup, AskedAt: s.askedAt,
 		Now: s.journal.clock.latest(), Jitter: rand.Float64(), IgnoresRetryAfter: s.isSDKRetry,
-		JobDisputed: s.journal.state.Disputed() != nil, OthersMayLookUp: s.engine.Options.Incarnation == "",
+		IsCall: s.want != nil, JobDisputed: s.journal.state.Disputed() != nil, OthersMayLookUp: s.engine.Options.Incarnation == "",
 	}
 
 	if s.lookup == nil {
@@ -363,6 +367,7 @@ func (s *resolver) outcome() Outcome {
 	own := s.ownReceipt(a)
 
 	out := recordedWith(s.journal.state, a, req, own)
+	out.WasTried = s.response != nil
 	out.Postponed = s.postponed
 	out.Lookup = s.lookup
 	out.NoTarget = s.noTarget

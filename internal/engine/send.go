@@ -104,6 +104,7 @@ func (s *resolver) admission(a *history.Action) limit.Request {
 		Path:      s.req.Path,
 		SafeRetry: isSafeRetry,
 		SDKRetry:  s.isSDKRetry,
+		Wrapped:   s.client.IsWrapped(),
 		Backlog:   s.role == forRun,
 		Scheduled: s.place != nil,
 
@@ -125,6 +126,7 @@ func (s *resolver) outgoing(a *history.Action) httpcall.Outgoing {
 	return httpcall.Outgoing{
 		Request: s.request(a), Significant: s.req.Header, Missing: s.req.Missing,
 		Client: s.client, Location: s.attempts.redirect, BeginBy: s.beginBy(),
+		AsIs: s.sendsAsIs(a), WithoutKey: a.Wrapped && a.Terms.KeyHeader == "-" && !a.KeyReplaced,
 	}
 }
 
@@ -324,6 +326,12 @@ func (s *resolver) mayBegin(a *history.Action) bool {
 // while the request was waiting for a connection.
 func (s *resolver) transmit(ctx context.Context, a *history.Action, prepared *httpcall.Prepared) *decide.Result {
 	request := s.request(a)
+	if s.client.IsWrapped() && s.client.HasKey(s.svc.Contract) {
+		// The program may have sent its key before it was wrapped, so a replay is the answer, and no
+		// conflict.
+		request.MayHaveArrived = true
+	}
+
 	ctx, detach := s.engine.requestContext(ctx)
 	defer detach()
 	ctx, endSpan := s.engine.Options.Trace(ctx, s.span("send"))
@@ -392,4 +400,6 @@ func refusesCredentials(result *decide.Result) bool {
 
 // usesTargetCredentials reports whether the request is authenticated by the target's settings, and
 // not by the SDK that made it.
-func (s *resolver) usesTargetCredentials() bool { return s.client == nil || s.svc.HTTP.Auth != nil }
+func (s *resolver) usesTargetCredentials() bool {
+	return s.client == nil || (s.svc.HTTP.Auth != nil && !s.client.Wrapped)
+}

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net/url"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/intentlog/intentlog"
@@ -100,14 +101,17 @@ func (e *Engine) Service(ctx context.Context, target string) (svc *Service, err 
 // the idempotency key is invalid or unsafe to send, or if the contract's HTTP.Check refuses the
 // request.
 func (s *Service) setTerms(req *history.Request) error {
+	key := req.Terms.Key
+	hasOwnKey := req.Wrapped && key != ""
 	req.Terms = history.TermsOf(s.Contract, *req)
 	if s.HTTP != nil {
 		req.Terms.TestHost = s.HTTP.TestHost()
 	}
-	return protect.Call("HTTP.Key or HTTP.Check", func() error {
-		key, err := httpcall.KeyOf(s.Contract, req.Intent)
-		if err == nil && s.Send == nil {
-			err = httpcall.CheckEmptyBody(s.Contract, req.AsSent())
+	return protect.Call("HTTP.Key or HTTP.Check", func() (err error) {
+		if hasOwnKey {
+			err = httpcall.CheckOwnKey(s.Contract, key)
+		} else {
+			key, err = s.keyFor(req)
 		}
 		if err != nil {
 			return err
@@ -122,6 +126,21 @@ func (s *Service) setTerms(req *history.Request) error {
 
 		return nil
 	})
+}
+
+// keyFor returns the idempotency key of a request that is about to be recorded or first sent.
+func (s *Service) keyFor(req *history.Request) (string, error) {
+	key, err := httpcall.KeyOf(s.Contract, req.Intent)
+	if err != nil || s.Send != nil {
+		return key, err
+	}
+
+	err = httpcall.CheckEmptyBody(s.Contract, req.AsSent())
+	if err != nil && req.Wrapped { // The program has sent no key, and the contract needs none.
+		req.Terms.KeyHeader = "-"
+		return key, nil
+	}
+	return key, err
 }
 
 // checkKeyUnused returns an error if an earlier action of the job has the idempotency key of req,
@@ -229,6 +248,9 @@ func (s *Service) checkSame(a *history.Action, want *Request) error {
 	if saved.Target != want.Target {
 		remedy = "if the target was only renamed, set Target.Equivalent to accept its old name"
 	}
+	if want.Client != nil && saved.Target == want.Target && (saved.Method != want.Method || saved.Path != want.Path) {
+		remedy += "; if one of the two has no effect, such as a search or a login, list it in the contract's HTTP.NoEffect"
+	}
 	if s != nil && a.Status != history.Rejected && !slices.Equal(httpcall.KeysIn(s.Contract, saved.Header), httpcall.KeysIn(s.Contract, want.Header)) {
 		remedy = "an action keeps its first idempotency key, so pass the same one on every delivery"
 	}
@@ -285,7 +307,7 @@ func (s *Service) send(ctx context.Context, p *httpcall.Prepared, r receipt.Requ
 	}
 
 	result = protectResult("the transport or a function of the contract", func() (result *decide.Result) {
-		web := s.HTTP.Redactor() // the same service, but it remembers the credentials that it sends
+		web := s.HTTP.For(p.Client()).Redactor() // the same service, but it remembers the credentials that it sends
 		result, location = web.Send(ctx, p, r)
 		web.Redact(result, r.Intent)
 		web.NoteSandbox(result)
@@ -313,22 +335,30 @@ func (s *Service) callSend(ctx context.Context, r receipt.Request) *decide.Resul
 	return result
 }
 
-// lookUp calls the contract's lookup for a recorded request.
-func (s *Service) lookUp(ctx context.Context, r receipt.Request, recorded history.Request, timeout time.Duration) *decide.Result {
+// lookUp calls the contract's lookup for a recorded request. Its Get uses through, which may be nil.
+func (s *Service) lookUp(ctx context.Context, r receipt.Request, recorded history.Request, through *httpcall.Service, timeout time.Duration) *decide.Result {
 	var web *httpcall.Redactor
-	if s.HTTP != nil {
-		web = s.HTTP.Redactor()
+	if through != nil {
+		web = through.Redactor()
 	}
 
+	var lackedAuth atomic.Bool
 	r.Get = func(ctx context.Context, path string) (receipt.Response, error) {
 		if web == nil {
 			return receipt.Response{}, decide.Mark(fmt.Errorf("Request.Get needs a Base for target %q, and no Send function; set Base in Options.Targets, or give the lookup its own client", r.Intent.Target), receipt.ReasonUnknownTarget)
+		}
+		if recorded.Wrapped && !through.HasCredentials() {
+			lackedAuth.Store(true)
+			return receipt.Response{}, httpcall.ErrNeedsAuth
 		}
 		return web.Get(ctx, r, recorded.Missing, path)
 	}
 
 	return callWithTimeout(ctx, timeout, "the lookup", func(ctx context.Context) *decide.Result {
 		got, err := s.Contract.Lookup(ctx, r)
+		if got == nil && lackedAuth.Load() { // The lookup may have dropped that error.
+			err = httpcall.ErrNeedsAuth
+		}
 		result := decide.OfLookup(s.Contract, r, got, err)
 		if result.Is(decide.Absent) && web.AskedForUnsentKey(r, recorded.Terms.KeyHeader) {
 			return &decide.Result{Reason: receipt.ReasonNoLookup, Err: errUnsentKey}

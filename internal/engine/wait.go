@@ -75,6 +75,10 @@ func (s *resolver) hasSentEnough() bool {
 		return true
 	}
 
+	if s.client.IsWrapped() { // Its program decides whether to try again.
+		return s.response != nil && s.attempts.redirect == nil
+	}
+
 	cause := s.attempts.backoffCause
 	if cause == nil {
 		return false
@@ -161,7 +165,7 @@ func (s *resolver) backoffFor(cause *decide.Result) time.Duration {
 // waits out a longer Retry-After.
 func (s *resolver) mayWait(ctx context.Context, wait time.Duration, cause *decide.Result) bool {
 	deadline, hasDeadline := ctx.Deadline()
-	if s.role == forRun || (hasDeadline && time.Until(deadline) <= wait+wait/4) {
+	if s.role == forRun || s.client.IsWrapped() || (hasDeadline && time.Until(deadline) <= wait+wait/4) {
 		return false
 	}
 

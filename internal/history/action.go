@@ -40,6 +40,9 @@ type Action struct {
 	Detail string // of ACTION_REQUESTED, as encoded by [Request.Encode]
 	Erased bool   // the job was erased after the action had ended, so its events have no data
 
+	Wrapped     bool // see [Request]
+	requestStep int32
+
 	RequestedMS int64
 	EmittedMS   int64 // time of the request by its writer's clock
 	SettledMS   int64 // time of the outcome
@@ -51,6 +54,8 @@ type Action struct {
 	// FirstSendMS is a lower bound for the time of the first of those requests, including that of
 	// Grant, or 0 if there is none. LastSendMS is an upper bound for the last one that Sent counts.
 	FirstSendMS, LastSendMS int64
+	// SentAsRecorded reports that Sent counts the request of the call that recorded the action.
+	SentAsRecorded bool
 
 	// Void is how many of the requests that Sent counts are proved to have had no effect: a lookup
 	// found nothing when they could no longer arrive. They may still have left a failed object.
@@ -97,6 +102,7 @@ type Action struct {
 	// that Sent hasn't grown since.
 	Throttled bool
 	kept      keptResponse
+	Answer    Answer // zero unless the action is wrapped, and its last request got a response
 
 	// IsShed reports that the action's bodies aren't in memory. See [Job.Shed].
 	IsShed bool
@@ -113,6 +119,7 @@ type Action struct {
 	// OperatorReference is the reference that an operator gave. It may be any text, so it is
 	// never compared with those of the service.
 	OperatorReference string
+	supplied          *ResponseDoc // see [Action.SuppliedResponse]
 
 	// Sandbox combines the signs in the action's receipts. A webhook has none of its own.
 	Sandbox Sandbox
@@ -214,6 +221,9 @@ func (a *Action) Confirmation(key string) *receipt.Receipt {
 		r, _ = ParseReceipt(a.Receipt, key) // checked when it was applied
 	}
 	r.Reference = cmp.Or(r.Reference, a.OperatorReference, a.Reference)
+	if supplied := a.SuppliedResponse(); supplied != nil && len(r.Body) == 0 {
+		r.Response = *supplied
+	}
 	return r
 }
 

@@ -169,6 +169,8 @@ type Resolution struct {
 	Hold     string `json:"hold"`   // event ID of the hold
 	// Reference is the service's ID for the effect, if an operator gave one with [Confirm].
 	Reference string `json:"reference,omitempty"`
+	// Response is what that operator gave in place of the service's response, or nil. See [Supply].
+	Response *ResponseDoc `json:"response,omitempty"`
 }
 
 // Check returns an error if an operator may not record the resolution.
@@ -181,6 +183,9 @@ func (r Resolution) Check() error {
 	}
 	if r.Reference != "" && r.Decision != Confirm {
 		return fmt.Errorf("only the decision %q takes a reference", Confirm)
+	}
+	if r.Response != nil && r.Decision != Confirm {
+		return fmt.Errorf("only the decision %q takes a response", Confirm)
 	}
 	return cmp.Or(CheckOperator(r.By), CheckReference(r.Reference))
 }

@@ -92,7 +92,10 @@ func withoutData(e store.Event) (_ store.Event, err error) {
 	case store.ActionRequested:
 		e.Detail, err = eraseRequest(e.ActionID, e.Detail)
 	case store.ActionPending, store.ActionConfirmed, store.Reconciled:
-		e.Detail, err = rewrite(e.Detail, func(doc *receiptDoc) { doc.erase() })
+		e.Detail, err = rewrite(e.Detail, func(doc *receiptDoc) {
+			doc.Supplied = nil
+			doc.erase()
+		})
 	case store.HoldUnknown, store.ActionRejected:
 		e.Detail, err = rewrite(e.Detail, func(h *Hold) {
 			h.Message = ""
@@ -100,7 +103,10 @@ func withoutData(e store.Event) (_ store.Event, err error) {
 			h.erase()
 		})
 	case store.HoldResolved:
-		e.Detail, err = rewrite(e.Detail, func(r *Resolution) { r.Reason = ErasedReason })
+		e.Detail, err = rewrite(e.Detail, func(r *Resolution) {
+			r.Reason = ErasedReason
+			r.Response = nil
+		})
 	case store.ComputeFinished:
 		// With a digest that still matches, older versions find the job too new, not damaged.
 		e.PayloadDigest = intent.Digest(nil)

@@ -432,7 +432,7 @@ func (j *Job) request(r *store.Record, call string) error {
 	j.byID[r.ActionID] = len(j.Actions)
 	j.Actions = append(j.Actions, Action{
 		ID: r.ActionID, Status: Requested, Digest: r.PayloadDigest, Detail: r.Detail, RequestedMS: r.CommitMS, EmittedMS: r.EmittedAtMS,
-		NeedsTerms: enqueued, Terms: req.Terms,
+		NeedsTerms: enqueued && !req.Wrapped, Terms: req.Terms, Wrapped: req.Wrapped, requestStep: r.Step,
 	})
 	j.indexKeys(r.ActionID, req.Terms.Key)
 	if req.Erased != nil {

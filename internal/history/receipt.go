@@ -20,6 +20,8 @@ type receiptDoc struct {
 	Digest    string `json:"payload_digest"`
 	Reference string `json:"reference,omitempty"`
 	By        string `json:"by,omitempty"`
+	// Supplied is the response that an operator has reported in place of the service's.
+	Supplied *ResponseDoc `json:"response,omitempty"`
 	Sandbox
 	PendingTerms
 	ResponseDoc

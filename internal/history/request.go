@@ -53,6 +53,12 @@ type Request struct {
 	// for a header, ?NAME for a query parameter, and body:NAME for a field of the body.
 	Missing []string
 
+	// FromSDK reports that a program's HTTP client made the request, and expects a response whenever
+	// it makes it again.
+	FromSDK bool
+	// Wrapped reports that it did so through Worker.Wrap, so that recovery must never send it.
+	Wrapped bool
+
 	// Erased is nil unless the request is erased. PayloadOmitted is then set too, so that the
 	// Intent can't be sent.
 	Erased *Hashes
@@ -75,7 +81,12 @@ const (
 	docTrace   = "trace"
 	docMissing = "missing"
 	docExpires = "expires" // in Unix milliseconds
+	docSDK     = "sdk"
 	also       = "~"
+
+	// wrappedMark is how Wrapped is recorded: among the missing secrets, as a header that no request
+	// can have. A release that doesn't know the mark therefore can't send the request either.
+	wrappedMark = "@wrapped"
 
 	erasedVersion  = "2"
 	docHead        = "head"
@@ -85,8 +96,15 @@ const (
 // Encode encodes the request as the detail of ACTION_REQUESTED.
 func (r Request) Encode() (string, error) {
 	fields := r.Terms.fields()
-	if len(r.Missing) > 0 {
-		fields = append(fields, [2]string{docMissing, strings.Join(r.Missing, " ")})
+	missing := r.Missing
+	if r.Wrapped {
+		missing = append(slices.Clip(missing), wrappedMark)
+	}
+	if len(missing) > 0 {
+		fields = append(fields, [2]string{docMissing, strings.Join(missing, " ")})
+	}
+	if r.FromSDK && len(missing) == 0 && len(r.Also) == 0 { // Only an SDK's request has either.
+		fields = append(fields, [2]string{docSDK, "yes"})
 	}
 	if !r.Expires.IsZero() {
 		fields = append(fields, [2]string{docExpires, strconv.FormatInt(r.Expires.UnixMilli(), 10)})
@@ -327,7 +345,12 @@ func parseRequest(head, tail string) (r Request, body string, err error) {
 		case name == docField+docFingerprint && r.Erased != nil:
 			r.Erased.Fingerprint = value
 		case name == docField+docMissing:
-			r.Missing = strings.Fields(value)
+			names := strings.Fields(value)
+			r.FromSDK = true
+			r.Wrapped = slices.Contains(names, wrappedMark)
+			r.Missing = slices.DeleteFunc(names, func(name string) bool { return name == wrappedMark })
+		case name == docField+docSDK:
+			r.FromSDK = true
 		case name == docField+docExpires:
 			ms, err := strconv.ParseInt(value, 10, 64)
 			if err != nil || ms < 0 || time.UnixMilli(ms).UTC().Year() > 9999 {
@@ -339,6 +362,7 @@ func parseRequest(head, tail string) (r Request, body string, err error) {
 				return r, "", err
 			}
 		case strings.HasPrefix(name, also):
+			r.FromSDK = true
 			r.Also = add(r.Also, name[len(also):], value)
 		default:
 			r.Header = add(r.Header, name, value)
@@ -371,8 +395,8 @@ func Diff(saved, now intent.Intent) string {
 	b := canonical(now.Header)
 	if !bytes.Equal(saved.Payload, now.Payload) {
 		if !httpbody.Equal(a.Get("Content-Type"), saved.Payload, b.Get("Content-Type"), now.Payload) {
-			if field := httpbody.DifferentField(a.Get("Content-Type"), saved.Payload, now.Payload); field != "" {
-				return fmt.Sprintf("the body's %q", field)
+			if field := httpbody.DifferentField(a.Get("Content-Type"), saved.Payload, b.Get("Content-Type"), now.Payload); field != "" {
+				return fmt.Sprintf("the body's %.200q", field)
 			}
 			return "the body"
 		}

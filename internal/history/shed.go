@@ -17,7 +17,8 @@ func (j *Job) Shed() {
 		if !a.IsShed {
 			a.shed()
 		}
-		j.Size += overhead + len(a.Detail) + len(a.Accepted) + len(a.Hold.Body) + len(a.Hold.Base64) + len(a.kept.Body) + len(a.kept.Base64)
+		j.Size += overhead + len(a.Detail) + len(a.Accepted) + len(a.Hold.Body) + len(a.Hold.Base64) + len(a.kept.Body) + len(a.kept.Base64) +
+			len(a.Answer.Body) + len(a.Answer.Base64)
 	}
 
 	for i := range j.Results {
@@ -49,4 +50,6 @@ func (a *Action) shed() {
 	}
 	a.Hold.ResponseDoc = ResponseDoc{Code: a.Hold.Code, Omitted: true}
 	a.kept = keptResponse{}
+	a.Answer = Answer{}
+	a.supplied = nil
 }

@@ -25,6 +25,8 @@ func (a *Action) endGrant(r *store.Record, unsent bool) {
 	case a.Grant == 0:
 	case !unsent:
 		a.Sent++
+		a.SentAsRecorded = a.SentAsRecorded || a.Grant == a.requestStep
+		a.Answer = Answer{}
 		a.LastSendMS = r.CommitMS
 		a.Allowed = false
 		a.AllowedUnderKey = false
@@ -81,6 +83,7 @@ func (a *Action) holdOrReject(r *store.Record) error {
 		a.Grant = r.Step
 		a.FirstSendMS = cmp.Or(a.FirstSendMS, a.RequestedMS)
 	}
+	hadGrant := a.Grant != 0
 	a.endGrant(r, h.Unsent)
 	a.noteObjects(h.Objects)
 
@@ -100,6 +103,9 @@ func (a *Action) holdOrReject(r *store.Record) error {
 	}
 
 	a.noteResponse(&h)
+	if hadGrant {
+		a.noteAnswer(h)
+	}
 	a.HoldID = r.EventID
 	a.HeldMS = r.CommitMS
 	a.Holds++
@@ -218,6 +224,11 @@ func (a *Action) confirm(r *store.Record) error {
 		return a.unexpected(r)
 	}
 
+	isOnlyResponse := a.Status == Confirmed && doc.Supplied != nil && doc.Reference == ""
+	if err := a.noteSupplied(doc.Supplied); err != nil || isOnlyResponse {
+		return err // The service's own receipt may still follow.
+	}
+
 	if a.Status != Confirmed {
 		a.endGrant(r, r.Type == store.Reconciled)
 		a.forgetFailedReference()
@@ -249,6 +260,9 @@ func (a *Action) settle(r *store.Record, outcome Status, by, why string) {
 func (a *Action) resolve(r *store.Record) error {
 	var d Resolution
 	if err := Decode(r.Detail, &d); err != nil {
+		return err
+	}
+	if err := a.noteSupplied(d.Response); err != nil {
 		return err
 	}
 

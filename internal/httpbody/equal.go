@@ -6,11 +6,14 @@ import (
 	"encoding/json/jsontext"
 	"io"
 	"maps"
+	"mime"
 	"mime/multipart"
 	"net/textproto"
 	"net/url"
 	"reflect"
 	"slices"
+	"strconv"
+	"strings"
 )
 
 // Equal reports whether two bodies mean the same, given their Content-Types. Comparing bytes isn't
@@ -52,37 +55,56 @@ func parseMultipartForm(body []byte, boundary string) (form map[string][]formPar
 	}
 }
 
-// DifferentField returns the name of a field in which two JSON objects or two forms differ, or "".
-// It is for error messages, where the culprit is often a random value that an SDK generates for
-// each call, or a number with other digits.
-func DifferentField(contentType string, a, b []byte) string {
-	fieldsA := topFields(contentType, a)
-	fieldsB := topFields(contentType, b)
-	if fieldsA == nil || fieldsB == nil {
-		return ""
-	}
+// DifferentField returns the path of a field in which two JSON documents or two forms differ, such
+// as items[1].price, or "". It is for error messages, where the culprit is often a random value that
+// an SDK generates for each call, or a number with other digits.
+func DifferentField(typeA string, a []byte, typeB string, b []byte) string {
+	return strings.TrimPrefix(differentPath(fieldsOf(typeA, a), fieldsOf(typeB, b)), ".")
+}
 
-	for _, fields := range []map[string]any{fieldsA, fieldsB} {
-		for _, name := range slices.Sorted(maps.Keys(fields)) {
-			valueA, inA := fieldsA[name]
-			valueB, inB := fieldsB[name]
+// differentPath returns the path to the first difference inside two objects or two lists, or "".
+func differentPath(a, b any) string {
+	switch a := a.(type) {
+	case map[string]any:
+		b, isObject := b.(map[string]any)
+		if !isObject {
+			return ""
+		}
+		for _, name := range slices.Concat(slices.Sorted(maps.Keys(a)), slices.Sorted(maps.Keys(b))) {
+			valueA, inA := a[name]
+			valueB, inB := b[name]
 			if inA != inB || !reflect.DeepEqual(valueA, valueB) {
-				return name
+				return "." + name + differentPath(valueA, valueB)
+			}
+		}
+
+	case []any:
+		b, _ := b.([]any)
+		for i := range min(len(a), len(b)) {
+			if !reflect.DeepEqual(a[i], b[i]) {
+				return "[" + strconv.Itoa(i) + "]" + differentPath(a[i], b[i])
 			}
 		}
 	}
 	return ""
 }
 
-// topFields returns the fields of a JSON object or a form, and nil for any other body.
-func topFields(contentType string, body []byte) map[string]any {
+// fieldsOf returns a JSON document, or the fields of a form, and nil for any other body.
+func fieldsOf(contentType string, body []byte) any {
 	if json.Valid(body) {
-		object, _ := decodeJSON(body).(map[string]any)
-		return object
+		return decodeJSON(body)
+	}
+	if _, params, _ := mime.ParseMediaType(contentType); params["boundary"] != "" {
+		form, ok := parseMultipartForm(body, params["boundary"])
+		return asObject(form, ok)
 	}
 
 	form, err := url.ParseQuery(string(body))
-	if err != nil || !IsForm(contentType) || !bytes.Contains(body, []byte("=")) {
+	return asObject(form, err == nil && IsForm(contentType) && bytes.Contains(body, []byte("=")))
+}
+
+func asObject[V any](form map[string]V, ok bool) any {
+	if !ok {
 		return nil
 	}
 	fields := map[string]any{}

@@ -60,7 +60,7 @@ func (s *Service) signAction(req *http.Request, out Outgoing) error {
 		return err
 	}
 
-	if name := KeyHeader(s.Contract); name != "" && !slices.Equal(KeysIn(s.Contract, req.Header), []string{out.Request.Key}) {
+	if name := KeyHeader(s.Contract); name != "" && !out.WithoutKey && !slices.Equal(KeysIn(s.Contract, req.Header), []string{out.Request.Key}) {
 		err := fmt.Errorf("Target.Auth changed the header %s, which must be the same in every retry; "+
 			`set your key in the intent or with HTTP.Key instead, or set HTTP.KeyHeader to "-" if the service has no keys`, name)
 		return decide.Mark(err, receipt.ReasonUnknownTarget)

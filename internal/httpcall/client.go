@@ -11,6 +11,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/intentlog/intentlog/internal/headers"
 )
 
 // A Client connects a request to the SDK that is waiting for its response.
@@ -18,12 +20,18 @@ import (
 // Two goroutines use it. The engine's passes it to [Service.Prepare] and [Service.Send], and then
 // calls [Client.Response] and [Client.End]. The SDK's only receives from [Client.Stream].
 type Client struct {
+	// Transport is the one that the program has passed to Worker.Wrap, or nil. See [Service.For].
+	Transport http.RoundTripper
+	// Wrapped marks a write under worker.WithID.
+	Wrapped bool
+
 	req  *http.Request
 	body []byte // the contents of req.Body
 
 	streams  chan *http.Response
 	pipe     *pipe          // the body of the streamed response, once there is one
 	response *http.Response // the response to the last request, unless it is streamed
+	failure  error          // why the last request got none, if the transport has failed
 }
 
 // NewClient returns a Client for an SDK's request, whose body has already been read.
@@ -67,24 +75,19 @@ func (c *Client) stream(resp *http.Response) *pipe {
 }
 
 // complete adds the parts of the SDK's request that aren't recorded to req, which was built from
-// the record. These are credentials, trace headers, the host and the accepted encodings.
-func (c *Client) complete(req *http.Request) {
+// the record. These are credentials, trace headers, the host and the accepted encodings. With asIs,
+// the SDK's headers replace all of the recorded ones.
+func (c *Client) complete(req *http.Request, asIs bool) {
 	if c.response != nil {
 		// This is a retry, so the SDK will never see the previous response.
 		_ = c.response.Body.Close()
 		c.response = nil
 	}
 
-	// A recorded header normally keeps its value. In a signed request the SDK's value wins, because
-	// the signature may cover it, as it does a date.
-	recorded := req.Header.Clone()
-	signed := isSigned(c.req.Header)
-	for name, values := range c.req.Header {
-		key := http.CanonicalHeaderKey(name)
-		if recorded[key] == nil || (signed && key != "Content-Type") {
-			delete(req.Header, key)
-			req.Header[name] = slices.Clone(values)
-		}
+	if asIs {
+		req.Header = c.req.Header.Clone()
+	} else {
+		c.addHeaders(req.Header)
 	}
 	if c.req.Host != "" && c.req.Host != c.req.URL.Host {
 		req.Host = c.req.Host
@@ -103,6 +106,26 @@ func (c *Client) complete(req *http.Request) {
 	copyTrailer(req, c.req)
 }
 
+// addHeaders adds the SDK's headers to the recorded ones in h.
+//
+// A recorded header normally keeps its value. In a signed request the SDK's value wins, because the
+// signature may cover it, as it does a date. A wrapped call adds only what can't be recorded, because
+// a header that the first request lacked could choose another account.
+func (c *Client) addHeaders(h http.Header) {
+	recorded := h.Clone()
+	signed := isSigned(c.req.Header)
+	for name, values := range c.req.Header {
+		key := http.CanonicalHeaderKey(name)
+		if c.Wrapped && !headers.Secret(key) && !headers.Connection(key) && !isPerRequest(key) {
+			continue
+		}
+		if recorded[key] == nil || (signed && key != "Content-Type") {
+			delete(h, key)
+			h[name] = slices.Clone(values)
+		}
+	}
+}
+
 func copyTrailer(to, from *http.Request) {
 	if len(from.Trailer) > 0 {
 		to.Trailer = from.Trailer
@@ -114,7 +137,8 @@ func copyTrailer(to, from *http.Request) {
 // body. Azure and others use "SharedKey account:signature"; webhooks use a separate header.
 func isSigned(h http.Header) bool {
 	scheme, credentials, _ := strings.Cut(strings.ToLower(h.Get("Authorization")), " ")
-	if scheme == "signature" || strings.Contains(credentials, "signedheaders=") || strings.Contains(credentials, ":") {
+	isToken := scheme == "bearer" || scheme == "token"
+	if scheme == "signature" || strings.Contains(credentials, "signedheaders=") || (strings.Contains(credentials, ":") && !isToken) {
 		return true
 	}
 

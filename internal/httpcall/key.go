@@ -51,10 +51,15 @@ func KeyOf(c receipt.Contract, in intent.Intent) (string, error) {
 			"set HTTP.Key to nil to keep your own key, or remove the header if that key was never sent", KeyHeader(c))
 	}
 
-	if err := history.CheckKey(own[0]); err != nil {
-		return "", fmt.Errorf("the header %s is invalid: %w; if it was never sent, use a key without spaces, or remove the header", KeyHeader(c), err)
+	return own[0], CheckOwnKey(c, own[0])
+}
+
+// CheckOwnKey returns an error if a program's own idempotency key can't be recorded.
+func CheckOwnKey(c receipt.Contract, key string) error {
+	if err := history.CheckKey(key); err != nil {
+		return fmt.Errorf("the header %s is invalid: %w; if it was never sent, use a key without spaces, or remove the header", KeyHeader(c), err)
 	}
-	return own[0], nil
+	return nil
 }
 
 // CheckEmptyBody returns an error if adding the default key header could make a request take effect

@@ -31,7 +31,7 @@ const (
 // when the SDK repeats the request. Anything that may be a credential is left out, and only its
 // name is recorded in Missing.
 func (s *Service) Save(req *http.Request, body []byte, path string, significant []string) history.Request {
-	var saved history.Request
+	saved := history.Request{FromSDK: true}
 	saved.Method = cmp.Or(req.Method, http.MethodGet)
 
 	path, query, _ := strings.Cut(path, "?")

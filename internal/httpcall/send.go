@@ -32,6 +32,11 @@ type Outgoing struct {
 
 	// Significant has those of the recorded headers that identify the request.
 	Significant http.Header
+
+	// AsIs makes a wrapped call send its own headers and bytes, which mean the same as the record.
+	AsIs bool
+	// WithoutKey leaves the idempotency key out, as the program has.
+	WithoutKey bool
 }
 
 // Prepared is a request with its credentials, ready for one call of [Service.Send].
@@ -56,7 +61,7 @@ func (s *Service) Prepare(ctx context.Context, out Outgoing) (*Prepared, error) 
 		return nil, decide.Mark(err, receipt.ReasonUnknownTarget)
 	}
 
-	payload, err := s.payload(in.Payload, out.Client)
+	payload, err := s.payload(in.Payload, out)
 	if err != nil {
 		return nil, decide.Mark(err, receipt.ReasonMissingCredentials)
 	}
@@ -68,7 +73,7 @@ func (s *Service) Prepare(ctx context.Context, out Outgoing) (*Prepared, error) 
 
 	maps.Copy(req.Header, in.Header.Clone())
 	if out.Client != nil {
-		out.Client.complete(req)
+		out.Client.complete(req, out.AsIs)
 	}
 	if out.Location != nil {
 		req.URL = new(*out.Location)
@@ -79,23 +84,15 @@ func (s *Service) Prepare(ctx context.Context, out Outgoing) (*Prepared, error) 
 	// Replace any key that an SDK has generated, however it spelled the header.
 	if name := KeyHeader(s.Contract); name != "" {
 		maps.DeleteFunc(req.Header, func(other string, _ []string) bool { return strings.EqualFold(other, name) })
-		req.Header.Set(name, out.Request.Key)
+		if !out.WithoutKey {
+			req.Header.Set(name, out.Request.Key)
+		}
 	}
 
-	if err := s.signAction(req, out); err != nil {
-		return nil, err
-	}
-	if err := s.fillBearerField(req, out.Missing); err != nil {
-		return nil, decide.Mark(err, receipt.ReasonMissingCredentials)
-	}
-
-	missing := out.Missing
-	if out.Location != nil {
-		// After a redirect, the query is whatever the service asked for.
-		missing = slices.DeleteFunc(slices.Clone(missing), func(name string) bool { return strings.HasPrefix(name, queryPrefix) })
-	}
-	if err := checkSecrets(req, missing); err != nil {
-		return nil, err
+	if !out.Client.IsWrapped() { // A wrapped call has brought its own.
+		if err := s.addCredentials(req, out); err != nil {
+			return nil, err
+		}
 	}
 
 	if req.Body != io.NopCloser(body) {
@@ -104,6 +101,26 @@ func (s *Service) Prepare(ctx context.Context, out Outgoing) (*Prepared, error) 
 	}
 	return &Prepared{req: req, body: body, client: out.Client, beginBy: out.BeginBy, hideKey: shouldHideKey(s.Contract, in)}, nil
 }
+
+// addCredentials signs a request, and checks that it has all the secrets that its record lacks.
+func (s *Service) addCredentials(req *http.Request, out Outgoing) error {
+	if err := s.signAction(req, out); err != nil {
+		return err
+	}
+	if err := s.fillBearerField(req, out.Missing); err != nil {
+		return decide.Mark(err, receipt.ReasonMissingCredentials)
+	}
+
+	missing := out.Missing
+	if out.Location != nil {
+		// After a redirect, the query is whatever the service asked for.
+		missing = slices.DeleteFunc(slices.Clone(missing), func(name string) bool { return strings.HasPrefix(name, queryPrefix) })
+	}
+	return checkSecrets(req, missing)
+}
+
+// Client returns the SDK that is waiting for the response, or nil.
+func (p *Prepared) Client() *Client { return p.client }
 
 // fillBearerField copies a request's bearer token into the contract's BearerField, if that field
 // was left out of the record.
@@ -122,9 +139,16 @@ func (s *Service) fillBearerField(req *http.Request, missing []string) error {
 }
 
 // payload returns the body to send: the recorded one, with the SDK's credentials put back.
-func (s *Service) payload(recorded []byte, client *Client) ([]byte, error) {
-	if client == nil {
+func (s *Service) payload(recorded []byte, out Outgoing) ([]byte, error) {
+	client := out.Client
+	switch {
+	case client == nil:
 		return recorded, nil
+	case out.AsIs:
+		return client.body, nil
+	case client.Wrapped && client.IsSigned():
+		return nil, errors.New("the call has signed a request that only Target.Equivalent takes for the recorded one, so neither can be sent; " +
+			"make the recorded call again, or cancel the action and use a new ID")
 	}
 
 	rest, secrets := httpbody.Cut(client.req.Header.Get("Content-Type"), client.body, s.Contract.HTTP.SecretFields)
@@ -155,13 +179,17 @@ func limitCodings(h http.Header) {
 // Send sends a request once, and returns what its response proves. If the response is a redirect
 // that should be followed, Send also returns its location, and the request counts as not processed.
 func (s *Service) Send(ctx context.Context, p *Prepared, r receipt.Request) (result *decide.Result, location *url.URL) {
-	sending, err := wire.Begin(p.req.WithContext(ctx))
+	sending, err := wire.Begin(p.req.WithContext(markSending(ctx)))
 	if err != nil {
 		return decide.NotSent(receipt.ReasonUnreachable, err), nil
 	}
 	sending.Identify(KeyHeader(s.Contract), p.body)
 	sending.BeginBy(p.beginBy)
-	sending.OnlyIf(p.OnlyIf)
+	if p.client.IsWrapped() {
+		sending.OnlyIf(p.client.onlyIfWanted(p.OnlyIf))
+	} else {
+		sending.OnlyIf(p.OnlyIf)
+	}
 	if p.hideKey {
 		sending.HideKeys()
 	}
@@ -200,6 +228,9 @@ func (s *Service) exchange(sending *wire.Sending, p *Prepared, r receipt.Request
 	if err != nil || resp == nil {
 		defer sending.End()
 		unsent, err := sending.Failed(timer.cause(err))
+		if p.client != nil {
+			p.client.failure = withoutURL(err)
+		}
 		if unsent {
 			return decide.NotSent(receipt.ReasonUnreachable, withoutURL(err)), nil
 		}

@@ -202,7 +202,7 @@ func (s *Service) Pass(req *http.Request) (*http.Response, error) {
 // action's recorded headers, except those that apply only to the write. For the same reason it must
 // have the action's unrecorded credentials, whose names are in missing.
 func (s *Service) Get(ctx context.Context, r receipt.Request, missing []string, path string) (receipt.Response, error) {
-	ctx, cancel := context.WithCancel(ctx)
+	ctx, cancel := context.WithCancel(markSending(ctx))
 	defer cancel()
 
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, s.URL(path), nil)

@@ -44,7 +44,7 @@ func Differs(req *http.Request, r receipt.Request, c receipt.Contract) (differen
 	part := cmp.Or(differentContent(req.Header, body, in, c), differentURL(req, in))
 	switch {
 	case part != "":
-		return part + " differs; build the request from Claim.Intent", nil
+		return part + " differs; build the request from Claim.Intent, because Target.Equivalent doesn't apply to Claim.Do", nil
 	case !bytes.Equal(body, in.Payload) && coversBody(req.Header):
 		return "the request's signature covers a body that differs from the recorded one; sign Claim.Intent.Payload", nil
 	}

@@ -52,8 +52,7 @@ func (b Breaker) Covers(target string) bool {
 // target. The index doesn't know endpoints, so it counts all of the target's.
 func (b Breaker) Waiting(open []store.Group) (jobs int) {
 	for _, g := range open {
-		retriesItself := g.State == store.Held && decide.AutoResolves(receipt.Reason(g.Reason), g.Manual)
-		if b.Covers(g.Target) && (g.State == store.Active || retriesItself) {
+		if b.Covers(g.Target) && decide.WaitsForWorker(g) {
 			jobs += g.Jobs
 		}
 	}

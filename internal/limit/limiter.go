@@ -41,6 +41,10 @@ type Request struct {
 	// SDKRetry marks the retry of an SDK that has seen the service's response and follows its own
 	// backoff. It ignores both the breaker and the target's Retry-After.
 	SDKRetry bool
+	// Wrapped marks the request of a program that handles rate limits itself. It ignores the
+	// Retry-After that another request has received, because an error in place of the service's own
+	// 429 would bypass that handling.
+	Wrapped bool
 	// Backlog marks a request of Run, for which no caller is waiting.
 	Backlog bool
 	// Scheduled marks such a request if its job is within the target's [Window]. Those of RunOnce
@@ -174,7 +178,7 @@ func (p *Permit) Use() {
 
 // delay returns the first reason why the request may not be sent now, or nil.
 func (p *Permit) delay() *DelayError {
-	if left := p.target.retryAfterLeft(); left > 0 && !p.request.SDKRetry {
+	if left := p.target.retryAfterLeft(); left > 0 && !p.request.SDKRetry && !p.request.Wrapped {
 		return &DelayError{
 			Reason: receipt.ReasonThrottled,
 			Wait:   left,

@@ -53,6 +53,7 @@ type notice struct {
 	hold    string  // ID of the last hold that a call in this process returned; may be empty
 
 	isHeld      bool
+	isWrapped   bool // unknown, and so false, until the hold was read
 	urgency     urgency
 	since       time.Time // when the grace period began
 	lackedSince time.Time // by the log's clock, when the reason last changed to unknown_target
@@ -84,7 +85,10 @@ type version struct {
 
 // isDue reports whether to report the hold now.
 func (n *notice) isDue() bool {
-	const grace = time.Minute
+	grace := time.Minute
+	if n.isWrapped && n.urgency == mayResolve {
+		grace = time.Hour // It waits for a redelivery, and queues back off for longer than a worker does.
+	}
 	if !n.isHeld || n.leftTo != "" || n.reported[n.urgency] || n.reported[needsDecision] {
 		return false
 	}
@@ -114,6 +118,7 @@ func (n *notice) update(h engine.Outcome) {
 		n.since = notAfterNow(h.Since)
 	}
 	n.isHeld = true
+	n.isWrapped = h.Wrapped
 	n.urgency = urgency
 }
 

@@ -1,4 +1,4 @@
-// Package sdkcall implements Worker.Call and Worker.Client. It classifies each HTTP request that an
+// Package sdkcall implements Worker.Call, Worker.Client and Worker.Wrap. It classifies each HTTP request that an
 // SDK makes before the request is sent. One request is the action, which is recorded. Requests that
 // have no effect are forwarded, and all others are refused.
 //
@@ -6,7 +6,8 @@
 // standards: safe methods (RFC 9110) and token requests (RFC 6749). It never depends on a response.
 //
 // transport.go classifies requests, call.go performs the action, and replay.go builds a response
-// from the log when the action is already recorded.
+// from the log when the action is already recorded. For Wrap, wrap.go, id.go and answer.go do the
+// same three things, and forward the other writes instead of refusing them.
 package sdkcall
 
 import (
@@ -27,6 +28,7 @@ import (
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/httpcall"
 	"github.com/intentlog/intentlog/internal/pattern"
+	"github.com/intentlog/intentlog/receipt"
 )
 
 // A Call is one run of the function that was passed to Worker.Call. Set the exported fields, and
@@ -85,7 +87,7 @@ func (c *Call) Run(ctx context.Context, fn func(context.Context) error) (_ Resul
 	c.returned, markReturned = context.WithCancel(context.Background())
 	defer markReturned() // in case fn panics
 
-	fnErr = fn(context.WithValue(ctx, callKey{}, c))
+	fnErr = fn(context.WithValue(withoutID(ctx), callKey{}, c))
 
 	c.mu.Lock()
 	markReturned()
@@ -147,12 +149,12 @@ func (c *Call) acquire(ctx context.Context) error {
 // proxy uses it, because its clients mark the action themselves. path is relative to the target's
 // Base.
 func Perform(req *http.Request, path string) (*http.Response, error) {
-	return req.Context().Value(callKey{}).(*Call).perform(req, path)
+	return req.Context().Value(callKey{}).(*Call).perform(req, path, nil)
 }
 
 // perform sends a request as the action, and returns the response for the SDK. path is relative to
-// the target's Base.
-func (c *Call) perform(req *http.Request, path string) (*http.Response, error) {
+// the target's Base. wrapped is the program's own transport, or nil.
+func (c *Call) perform(req *http.Request, path string, wrapped http.RoundTripper) (*http.Response, error) {
 	body, invalid := httpcall.BufferBody(req)
 	if invalid != nil && !errors.Is(invalid, intent.ErrInvalid) {
 		return nil, invalid // The context ended before the body did.
@@ -166,27 +168,34 @@ func (c *Call) perform(req *http.Request, path string) (*http.Response, error) {
 	path = strings.Clone(path)
 
 	client := httpcall.NewClient(req, body)
+	client.Transport = wrapped
 	want := engine.Request{Request: c.Service.Save(req, body, path, slices.Collect(maps.Keys(c.Pattern.Header))), Client: client, Invalid: invalid}
 	want.Target = c.Target
 	want.Expires = c.Expires
+	return await(req, client, c.lock, func(_ context.Context, fn func()) { go fn() }, func() (*http.Response, error) { return c.try(req, want) })
+}
 
-	// The engine runs on its own goroutine, so that the SDK can read a stream while it is recorded,
-	// and so that the outcome is recorded even if the SDK stops waiting.
+// await returns the result of try, which it runs in a goroutine that start provides. It releases
+// lock when try has returned.
+//
+// With a goroutine of its own, the SDK can read a stream while it is recorded, and the outcome is
+// recorded even if the SDK stops waiting.
+func await(req *http.Request, client *httpcall.Client, lock <-chan struct{}, start func(context.Context, func()), try func() (*http.Response, error)) (*http.Response, error) {
 	type reply struct {
 		resp *http.Response
 		err  error
 	}
 	replies := make(chan reply, 1)
-	go func() {
+	start(req.Context(), func() {
 		got := reply{err: engine.ErrGoexit}
 		defer func() {
 			// Unlock first. Once the SDK sees the end of the response, its function may return.
-			<-c.lock
+			<-lock
 			client.End(got.err)
 			replies <- got
 		}()
-		got.resp, got.err = c.try(req, want)
-	}()
+		got.resp, got.err = try()
+	})
 
 	select {
 	case stream := <-client.Stream():
@@ -245,9 +254,8 @@ func (c *Call) try(req *http.Request, want engine.Request) (*http.Response, erro
 	}
 
 	c.attempts.err = err
-	isSuccess := out.Waiting == "" && (out.Status == history.Confirmed || out.Status == history.Pending)
 	sdkSeesIt := req.Context().Err() == nil && (out.IsOwnResponse || !want.Client.HasStream())
-	c.attempts.succeeded = isSuccess && sdkSeesIt
+	c.attempts.succeeded = isSuccess(out) && sdkSeesIt
 
 	// The SDK gets the service's own response if that is what decided the outcome. Otherwise it
 	// gets one built from the log, or just the error if any response would be misleading.
@@ -255,7 +263,7 @@ func (c *Call) try(req *http.Request, want engine.Request) (*http.Response, erro
 	c.attempts.responded = before.responded || own != nil
 	resp := own
 	var noBody error
-	if !isSuccess && !c.mayShowFailure(out) {
+	if !isSuccess(out) && !c.mayShowFailure(out) {
 		resp = nil
 	} else if own == nil || !out.IsOwnResponse || isReplaced(own, out) {
 		resp, noBody = c.replay(req, out)
@@ -273,6 +281,10 @@ func (c *Call) try(req *http.Request, want engine.Request) (*http.Response, erro
 	}
 	resp.Header.Set(OutcomeHeader, out.Status.String())
 	return resp, nil
+}
+
+func isSuccess(out engine.Outcome) bool {
+	return out.Waiting == "" && (out.Status == history.Confirmed || out.Status == history.Pending)
 }
 
 // isReplaced reports whether the contract has turned an error response, such as "already exists",
@@ -296,7 +308,6 @@ func (c *Call) mayShowFailure(out engine.Outcome) bool {
 	}
 
 	resp := out.Response
-	rpcStatus := resp.Header.Get("Grpc-Status")
 	switch {
 	case resp.Indirect:
 		return false // It came from a lookup or a webhook, and doesn't answer the SDK's request.
@@ -304,8 +315,13 @@ func (c *Call) mayShowFailure(out engine.Outcome) bool {
 		return resp.StatusCode != 0 && out.By == ""
 	case resp.StatusCode >= 500:
 		return true // A 5xx doesn't claim that nothing happened.
-	case resp.StatusCode >= 400, rpcStatus != "" && rpcStatus != "0":
+	case resp.StatusCode >= 400, isFailedRPC(resp):
 		return !out.OthersMayHaveArrived
 	}
 	return false
+}
+
+func isFailedRPC(resp receipt.Response) bool {
+	status := resp.Header.Get("Grpc-Status")
+	return status != "" && status != "0"
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/intentlog/intentlog/internal/engine"
 	"github.com/intentlog/intentlog/internal/headers"
 	"github.com/intentlog/intentlog/internal/history"
+	"github.com/intentlog/intentlog/internal/httpcall"
 	"github.com/intentlog/intentlog/internal/pattern"
 	"github.com/intentlog/intentlog/internal/protect"
 	"github.com/intentlog/intentlog/receipt"
@@ -26,42 +27,62 @@ import (
 // If no body that the SDK could use is recorded, reading the response's body fails. For a confirmed
 // action, noBody then says why, and matches [receipt.ErrNoBody].
 func (c *Call) replay(req *http.Request, out engine.Outcome) (resp *http.Response, noBody error) {
-	recorded := out.Response
+	recorded, problem := recordedResponse(c.Service, out)
+	resp = toHTTP(req, recorded)
+	switch {
+	case problem == "":
+		return resp, nil
+	case out.Status != history.Confirmed: // ErrNoBody would tell the caller that the action took effect.
+		omitBody(resp, errUnrecordedBody)
+		return resp, nil
+	}
+	omitBody(resp, receipt.ErrNoBody)
+	return resp, noBodyError(out, problem)
+}
+
+var errUnrecordedBody = errors.New("the body of the response isn't recorded")
+
+func omitBody(resp *http.Response, why error) {
+	resp.ContentLength = -1
+	resp.Body = failingBody{why}
+}
+
+// recordedResponse returns an action's response according to the log. If an SDK can't use its body,
+// problem says why.
+func recordedResponse(s *httpcall.Service, out engine.Outcome) (recorded receipt.Response, problem string) {
+	recorded = out.Response
 	if out.Receipt != nil {
 		recorded = out.Receipt.Response
 	}
 
-	var problem string
 	switch {
 	case bool(out.Request.Intent.PayloadOmitted):
-		problem = "its job's data was erased"
+		return recorded, "its job's data was erased"
+	case out.Supplied != nil:
+		return *out.Supplied, ""
 	case recorded.BodyOmitted:
-		problem = "the response was a stream, couldn't be decoded or exceeded Target.MaxResponse"
+		return recorded, "the response was a stream, couldn't be decoded or exceeded Target.MaxResponse"
 	case recorded.StatusCode == 0 && len(recorded.Body) == 0:
-		problem = "it was confirmed without a response"
-	case recorded.Indirect && !c.objectIsResponse(out.Request, recorded.Body):
-		problem = "it was confirmed by a webhook or a lookup, whose object the contract's HTTP.ObjectIsResponse doesn't accept as the response"
-		recorded = receipt.Response{} // The status and the headers aren't the response's either.
+		return recorded, "it was confirmed without a response"
+	case recorded.Indirect && !objectIsResponse(s, out.Request, recorded.Body):
+		// The status and the headers aren't the response's either.
+		return receipt.Response{}, "it was confirmed by a webhook or a lookup, whose object the contract's HTTP.ObjectIsResponse doesn't accept as the response"
 	}
+	return recorded, ""
+}
 
-	resp = toHTTP(req, recorded)
-	if problem == "" {
-		return resp, nil
+// noBodyError returns the error for a confirmed action whose response can't be replayed.
+func noBodyError(out engine.Outcome, problem string) error {
+	advice := "use Worker.Receipt to get the effect's reference"
+	if !out.Request.Intent.PayloadOmitted {
+		advice += fmt.Sprintf(", or supply the response and call again: intentctl report succeeded %s %s --by NAME --response JSON", out.Request.Job, out.Request.Name)
 	}
-
-	resp.ContentLength = -1
-	if out.Status != history.Confirmed {
-		// ErrNoBody would tell the caller that the action took effect.
-		resp.Body = failingBody{errors.New("the body of the response isn't recorded")}
-		return resp, nil
-	}
-	resp.Body = failingBody{receipt.ErrNoBody}
-	return resp, fmt.Errorf("%w: %s; use Worker.Receipt to get the effect's reference", receipt.ErrNoBody, problem)
+	return fmt.Errorf("%w: %s; %s", receipt.ErrNoBody, problem, advice)
 }
 
 // objectIsResponse calls the contract's HTTP.ObjectIsResponse. A panic counts as false.
-func (c *Call) objectIsResponse(r receipt.Request, object []byte) (ok bool) {
-	if is := c.Service.Contract.HTTP.ObjectIsResponse; is != nil {
+func objectIsResponse(s *httpcall.Service, r receipt.Request, object []byte) (ok bool) {
+	if is := s.Contract.HTTP.ObjectIsResponse; is != nil {
 		_ = protect.Call("HTTP.ObjectIsResponse", func() error {
 			ok = is(r, object)
 			return nil

@@ -29,6 +29,8 @@ type Transport struct {
 	// Bound is the context passed to Worker.ClientFor, or nil. Its values and its cancellation
 	// apply to every request, in addition to those of the request's own context.
 	Bound context.Context
+
+	wrapper *Wrapper // nil unless the requests of a Call come through Worker.Wrap
 }
 
 // RoundTrip implements [http.RoundTripper].
@@ -78,19 +80,17 @@ func (c valuesContext) Value(key any) any {
 // route classifies a request and then performs it as the action, forwards it or refuses it.
 func (t *Transport) route(req *http.Request) (*http.Response, error) {
 	req.Method = cmp.Or(req.Method, http.MethodGet)
-	httpcall.MakeInterruptible(req)
 
 	call, _ := req.Context().Value(callKey{}).(*Call)
 	owners := t.ownersOf(req.URL, call)
 	if httpcall.Signing(req.Context()) {
+		httpcall.MakeInterruptible(req)
 		return transportOf(owners).RoundTrip(req) // Target.Auth is fetching a token.
 	}
 
-	r := request{req, peekForm(req)}
-	if r.form.Unreadable && req.Context().Err() != nil {
-		// The form didn't arrive in time, which doesn't make the request an unexpected one.
-		_ = req.Body.Close()
-		return nil, fmt.Errorf("read the request body: %w", httpcall.ContextError(req.Context()))
+	r, err := classifiable(req)
+	if err != nil {
+		return nil, err
 	}
 
 	var inTarget bool
@@ -102,17 +102,17 @@ func (t *Transport) route(req *http.Request) (*http.Response, error) {
 	// The order of these cases is the one that Worker.Call documents.
 	switch {
 	case inTarget && r.hasNoEffectAt(call.Service):
-		return call.Service.Pass(req)
+		return t.forward(req, call.Service.Pass)
 	case inTarget && call.Pattern.Match(relative):
-		return call.perform(req, relative.Path)
+		return call.perform(req, relative.Path, t.wrapper.transportForActions())
 	case r.isTokenRequest():
-		return transportOf(owners).RoundTrip(req) // It carries its own credentials.
+		return t.forward(req, transportOf(owners).RoundTrip) // It carries its own credentials.
 	case isSafe(req.Method) || r.hasNoEffectAtAll(owners):
 		if len(owners) == 1 {
-			return owners[0].Pass(req)
+			return t.forward(req, owners[0].Pass)
 		}
 		// There is no way to tell whose credentials are the right ones, so it gets none.
-		return http.DefaultTransport.RoundTrip(req)
+		return t.forward(req, http.DefaultTransport.RoundTrip)
 	}
 
 	if req.Body != nil {
@@ -122,6 +122,14 @@ func (t *Transport) route(req *http.Request) (*http.Response, error) {
 		return nil, r.errOutsideCall(owners)
 	}
 	return nil, call.reject(r.errNotTheAction(call, owners))
+}
+
+// forward sends a request that isn't recorded, with send unless the program has its own transport.
+func (t *Transport) forward(req *http.Request, send func(*http.Request) (*http.Response, error)) (*http.Response, error) {
+	if t.wrapper != nil {
+		return t.wrapper.next().RoundTrip(req)
+	}
+	return send(req)
 }
 
 // ownersOf returns the services that a URL belongs to: those with the longest Base that it is
@@ -168,6 +176,18 @@ func isSafe(method string) bool {
 type request struct {
 	*http.Request
 	form pattern.Form
+}
+
+// classifiable prepares a request for its classification. The caller must own req.
+func classifiable(req *http.Request) (request, error) {
+	httpcall.MakeInterruptible(req)
+	r := request{req, peekForm(req)}
+	if r.form.Unreadable && req.Context().Err() != nil {
+		// The form didn't arrive in time, which doesn't make the request an unexpected one.
+		_ = req.Body.Close()
+		return r, fmt.Errorf("read the request body: %w", httpcall.ContextError(req.Context()))
+	}
+	return r, nil
 }
 
 // peekForm returns the body of a request if it is a URL-encoded form, and leaves the body readable.

@@ -1,0 +1,88 @@
+package worker
+
+import (
+	"context"
+	"net/http"
+
+	"github.com/intentlog/intentlog/internal/engine"
+	"github.com/intentlog/intentlog/internal/httpcall"
+	"github.com/intentlog/intentlog/internal/sdkcall"
+)
+
+// Wrap returns a transport that makes the writes of an existing HTTP client or SDK durable. Mark
+// each write with [WithID], and leave the rest of the program as it is:
+//
+//	desk.HTTP.Transport = w.Wrap(desk.HTTP.Transport)
+//	ticket, err := desk.CreateTicket(worker.WithID(ctx, order.ID+"/ticket"), request)
+//
+// A wrapped program sends no write that it wouldn't have sent unwrapped, never repeats one that may
+// have taken effect unless that is safe, and its own error handling keeps working. If next is nil,
+// [http.DefaultTransport] is used. next must not retry, so wrap the transport below one that does.
+//
+// # What is recorded
+//
+// A write under an ID is an action of the target in Options.Targets that has the longest matching
+// Base. If there is none, or there are several, it is refused with [intentlog.ErrUnknownTarget].
+// A body that appears to hold a password is refused too, with [intent.ErrInvalid].
+//
+// Everything else goes to next untouched: writes without an ID, requests with a safe method such as
+// GET, OAuth 2.0 token forms, and those in the contract's HTTP.NoEffect. The worker logs a warning
+// for the first write without an ID to each target. Inside [Worker.Call], a request belongs to that
+// Call, unless its function has added an ID.
+//
+// # Who sends
+//
+// Only a call for that very action sends it, at most once for each RoundTrip, apart from redirects.
+// It has the call's own credentials and the program's own idempotency key, if there is one, and goes
+// through next, unless the target has a Transport. [Worker.Run] never sends it. If a retry is safe,
+// the action is held as [receipt.ReasonAwaitingCall] until the program calls again, or someone
+// cancels it. Run can look it up or poll it only if the target has Auth.
+//
+// # What the program gets
+//
+// The program gets the service's response, whatever its status. If nothing is sent, as after a
+// redelivery, it gets the recorded one. It gets the error that [Worker.Do] would return if there is
+// no response, or if that would mislead it, as the refusal of a retry does while the first request
+// may have taken effect.
+//
+// [receipt.ErrNoBody] means that the write took effect, but that its response is lost. An operator
+// can supply that; see [intentlog.Resolution].
+//
+// See https://github.com/intentlog/intentlog/blob/main/docs/adopting.md.
+func (w *Worker) Wrap(next http.RoundTripper) http.RoundTripper {
+	names := map[*httpcall.Service]string{}
+	for name, svc := range w.targets.named {
+		if svc.HTTP != nil {
+			names[svc.HTTP] = name
+		}
+	}
+
+	wrapper := &sdkcall.Wrapper{Next: next, Targets: names, Perform: w.performWrapped, Go: w.goroutines.start, Unprotected: w.targets.warnUnprotected}
+	return wrapper.Init()
+}
+
+// WithID returns a context that names one write of a client whose transport comes from
+// [Worker.Wrap]. Derive id from the work itself, such as order.ID+"/ticket", so that it is the same
+// after a crash or a redelivery, and differs between tenants.
+//
+// The write is a job of its own, whose ID is [intent.ID] of id, and whose one action is named
+// "call". Pass those two to [Worker.Receipt], [Worker.Report] and [Worker.Cancel].
+//
+// The context allows any number of attempts, but only one success. After that, a write gets
+// [intentlog.ErrActionReused]. A write that differs from the one recorded under its ID gets
+// [intentlog.ErrMismatch]. If id is empty, or begins or ends with a slash, as it does when a variable
+// is empty, writes get [intent.ErrInvalid].
+func WithID(ctx context.Context, id string) context.Context { return sdkcall.WithID(ctx, id) }
+
+func (w *Worker) performWrapped(ctx context.Context, job string, want engine.Request) (engine.Outcome, error) {
+	leave, err := w.enter()
+	if err != nil {
+		return engine.Outcome{}, err
+	}
+	defer leave()
+
+	if err := checkUse(ctx, nil); err != nil {
+		return engine.Outcome{}, err
+	}
+	return w.perform(ctx, nil, job, want)
+}
