@@ -148,6 +148,17 @@ func stuckJobs() map[string]stuckJob {
 			},
 		},
 
+		"awaiting_call": {
+			reason: receipt.ReasonAwaitingCall, responses: responses{reply(429, "")},
+			exits: []exit{byReject, {"Cancel", func(ctx context.Context, w *worker.Worker) error {
+				return w.Cancel(ctx, "order", "call", intentlog.Cancellation{})
+			}}},
+			enter: func(t *testing.T, w *worker.Worker, _ *memstore.Store) {
+				_, _, _, err := post(worker.WithID(t.Context(), "order"), &http.Client{Transport: w.Wrap(nil)}, bankURL+"/charges", "{}")
+				require.NoError(t, err)
+			},
+		},
+
 		"unsafe_retry": {
 			reason: receipt.ReasonUnsafeRetry, contract: receipt.Contract{Lookup: lookup(receipt.ErrAbsent)}, responses: lost,
 			enter: checkAfter(time.Hour, pay(1)), exits: inDoubt,

@@ -63,7 +63,7 @@ type Outcome struct {
 	IsFirstSend bool
 	// IsPlaceholder is the result of [history.Action.IsPlaceholder].
 	IsPlaceholder bool
-	// WasTried reports that the call has handed a request to its transport.
+	// WasTried reports that the call has sent a request, or has failed to.
 	WasTried bool
 	// IsOwnResponse reports that the outcome comes from the response to this call's last request.
 	IsOwnResponse bool

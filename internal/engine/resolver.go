@@ -367,7 +367,7 @@ func (s *resolver) outcome() Outcome {
 	own := s.ownReceipt(a)
 
 	out := recordedWith(s.journal.state, a, req, own)
-	out.WasTried = s.response != nil
+	out.WasTried = s.response != nil || s.attempts.backoffCause != nil
 	out.Postponed = s.postponed
 	out.Lookup = s.lookup
 	out.NoTarget = s.noTarget

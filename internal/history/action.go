@@ -112,7 +112,7 @@ type Action struct {
 	AcceptedMS   int64
 	pendingTerms PendingTerms
 
-	Receipt   string // detail of the confirmation; empty if an operator's decision confirmed the action
+	Receipt   string // detail of the confirmation; empty if an operator's decision or response confirmed the action
 	Reference string // the service's ID for the effect, or for the pending object
 	By        string // the operator or setting that decided the outcome; empty if the service did
 	Why       string // the reason for that decision

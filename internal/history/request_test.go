@@ -54,6 +54,7 @@ func TestRequestEncode(t *testing.T) {
 			"significant and other headers", with(charge("\n\n"), func(r *history.Request) {
 				r.Header = http.Header{"X-B": {"2: ü", ""}, "A": {"~"}}
 				r.Also = http.Header{"Accept": {"*/*"}}
+				r.FromSDK = true
 			}),
 			head + "A: ~\nX-B: 2: ü\nX-B: \n~Accept: */*\n\n\n\n",
 		},
@@ -71,6 +72,7 @@ func TestRequestEncode(t *testing.T) {
 					Key: "act-1", KeyTTL: 24 * time.Hour, Margin: time.Minute, Settles: time.Second, Replays: true, Repeatable: true,
 				}
 				r.Missing = []string{"Authorization", "Cookie"}
+				r.FromSDK = true
 			}),
 			head + "intentlog-key: act-1\nintentlog-key-ttl: 24h0m0s\nintentlog-margin: 1m0s\nintentlog-settles: 1s\n" +
 				"intentlog-replays: yes\nintentlog-repeatable: yes\nintentlog-missing: Authorization Cookie\nintentlog-body: base64\n\nAA==",
@@ -241,6 +243,7 @@ func anyRequest() *rapid.Generator[history.Request] {
 			r.Target = rapid.StringMatching(`[A-Za-z0-9._:/]{1,5}`).Draw(t, "target")
 			r.Header = header(t, "header")
 			r.Also = header(t, "also")
+			r.FromSDK = r.Also != nil || rapid.Bool().Draw(t, "sdk")
 			if rapid.Bool().Draw(t, "http") {
 				r.Method = rapid.SampledFrom([]string{"POST", "PUT", "DELETE"}).Draw(t, "method")
 				r.Path = rapid.StringMatching(`(/([0-9A-Z~=&%!][!"$-.0-~]{0,6})?)?`).Draw(t, "path")

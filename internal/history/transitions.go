@@ -224,15 +224,14 @@ func (a *Action) confirm(r *store.Record) error {
 		return a.unexpected(r)
 	}
 
-	isOnlyResponse := a.Status == Confirmed && doc.Supplied != nil && doc.Reference == ""
-	if err := a.noteSupplied(doc.Supplied); err != nil || isOnlyResponse {
-		return err // The service's own receipt may still follow.
-	}
-
 	if a.Status != Confirmed {
 		a.endGrant(r, r.Type == store.Reconciled)
 		a.forgetFailedReference()
 		a.settle(r, Confirmed, doc.By, "")
+	}
+	if doc.Supplied != nil { // As after a decision, the service's own receipt may still follow.
+		a.Reference = cmp.Or(a.Reference, doc.Reference)
+		return a.noteSupplied(doc.Supplied)
 	}
 	if a.Receipt == "" || (a.Reference == "" && doc.Reference != "") {
 		a.Receipt = r.Detail

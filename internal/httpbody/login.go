@@ -2,6 +2,7 @@ package httpbody
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json/jsontext"
 	"io"
 	"mime"
@@ -65,21 +66,22 @@ func passwordInDocument(body []byte) string {
 	case !isDocument(body):
 		return ""
 	case body[0] == '<':
-		return firstPassword(xmlField, body)
+		return cmp.Or(firstPassword(xmlElement, body), firstPassword(xmlAttribute, body))
 	}
 	return passwordInJSON(body)
 }
 
-// Each of these matches the name of a field that has a text, in one of its groups.
+// Each of these captures the name of a field that has a text.
 var (
-	xmlField        = regexp.MustCompile(`<([\w.:-]+)[^<>]*>\s*(?:<!\[CDATA\[|[^<\s])|\s([\w.:-]+)=["'][^"']`)
+	xmlElement      = regexp.MustCompile(`<([\w.:-]+)[^<>]*>\s*(?:<!\[CDATA\[|[^<\s])`)
+	xmlAttribute    = regexp.MustCompile(`\s([\w.:-]+)=["'][^"']`)
 	graphQLArgument = regexp.MustCompile(`(\w+)\s*:\s*"[^"]`)
 )
 
 func firstPassword(field *regexp.Regexp, text []byte) string {
 	for _, match := range field.FindAllSubmatch(text, -1) {
-		if i := slices.IndexFunc(match[1:], isPasswordName); i >= 0 {
-			return string(match[1+i])
+		if isPasswordName(match[1]) {
+			return string(match[1])
 		}
 	}
 	return ""

@@ -79,7 +79,9 @@ func failureToShow(out engine.Outcome) (_ receipt.Response, ok bool) {
 	status := last.StatusCode
 
 	switch {
-	case out.Waiting != "", out.Pause != nil, history.IsContradiction(out.Reason), out.Reason == receipt.ReasonConflict:
+	case out.Waiting != "", out.Pause != nil, out.Reason == receipt.ReasonUnknownTarget:
+		return last, false // Only the error says what is in the way.
+	case history.IsContradiction(out.Reason), out.Reason == receipt.ReasonConflict:
 		return last, false
 	case out.Status == history.Rejected && out.Reason != receipt.ReasonRejected:
 		return last, false // It was canceled, and its 429 would be retried forever.

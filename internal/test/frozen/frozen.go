@@ -20,7 +20,7 @@
 //
 // To freeze a new release, add any new event types and keys to the jobs in scenario_test.go, run
 //
-//	go test ./internal/test/frozen -run TestFreeze -release v0.6.0
+//	go test ./internal/test/frozen -run TestFreeze -release v0.7.0
 //
 // and review the new state.txt and continued.txt before you commit them.
 package frozen
@@ -170,7 +170,10 @@ func CheckFields(tb testing.TB, typ reflect.Type, values []reflect.Value, visit 
 		for _, v := range set {
 			nested = append(nested, structsIn(v)...)
 		}
-		if len(nested) > 0 {
+		switch {
+		case field.Tag.Get("json") == "response,omitempty": // An operator's response is always whole and direct.
+			CheckFields(tb, nested[0].Type(), nested, visit, "Omitted", "Indirect")
+		case len(nested) > 0:
 			CheckFields(tb, nested[0].Type(), nested, visit)
 		}
 	}

@@ -210,7 +210,7 @@ func stateOf(t *testing.T, log store.WorkerStore) string {
 			terms := a.KnownTerms()
 			line("    request:", "method", req.Method, "path", req.Path, "body", string(req.Payload), "missing", req.Missing, "expires", !req.Expires.IsZero(),
 				"key", terms.Key, "key_header", terms.KeyHeader, "key_ttl", terms.KeyTTL, "margin", terms.Margin, "settles", terms.Settles,
-				"replays", terms.Replays, "repeatable", terms.Repeatable, "judged", terms.Judged)
+				"replays", terms.Replays, "repeatable", terms.Repeatable, "judged", terms.Judged, "wrapped", req.Wrapped)
 
 			if a.Status == history.Confirmed {
 				r := a.Confirmation(a.ID)

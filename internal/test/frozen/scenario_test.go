@@ -97,6 +97,12 @@ func (j *job) decide(r history.Resolution) *job {
 	return j.claim(history.Claim{}).add(store.HoldResolved, j.action, j.digest, r)
 }
 
+// supply adds an operator's report with a response.
+func (j *job) supply(resp *history.ResponseDoc) *job {
+	detail := history.EncodeSupplied(&history.Action{ID: j.action, Digest: j.digest}, "", "ada", resp)
+	return j.claim(history.Claim{}).add(store.ActionConfirmed, j.action, j.digest, detail)
+}
+
 func (j *job) compute(name, result string) *job {
 	j.add(store.ComputeStarted, "", "", history.Computation{Name: name})
 	return j.add(store.ComputeFinished, "", intent.Digest([]byte(result)), history.NewComputation(name, []byte(result)))
@@ -161,8 +167,21 @@ func scenario(t *testing.T) []*job {
 	expiring := charge(none)
 	expiring.Expires = epoch.Add(time.Hour)
 
+	fromSDK := charge(none)
+	fromSDK.FromSDK = true
+	wrapped := charge(forever)
+	wrapped.Wrapped = true
+
+	supplied := &history.ResponseDoc{Code: 201, Header: map[string]string{"Content-Type": "application/json"}, Body: `{"id":"ch_7"}`}
+	corrected := &history.ResponseDoc{Code: 200, Base64: "/wA="}
+
 	return []*job{
 		// Jobs that have ended.
+		empty("response-supplied").claim(billingClaim).request("charge", fromSDK).held(unknown).
+			decide(history.Resolution{Decision: history.Confirm, By: "ada", Reason: "on the statement", Response: supplied}),
+		empty("response-corrected").claim(billingClaim).request("call", wrapped).held(unknown).
+			decide(history.Resolution{Decision: history.Confirm, By: "ada", Reason: "on the statement", Response: corrected}).
+			supply(supplied).supply(corrected),
 		sent("confirmed", forever).receipt(store.ActionConfirmed, created),
 		sent("confirmed-in-sandbox", forever).sandboxReceipt(history.Sandbox{TestKey: true, TestHost: "sandbox test"}, created),
 		sent("reconciled", none).claim(billingClaim).receipt(store.Reconciled, found).receipt(store.ActionConfirmed, found),
@@ -231,6 +250,9 @@ func scenario(t *testing.T) []*job {
 		}),
 
 		// Open jobs that a worker must not send.
+		empty("keep-wrapped-crashed").claim(billingClaim).request("call", wrapped),
+		empty("keep-wrapped-throttled").claim(billingClaim).request("call", wrapped).
+			held(history.Hold{Reason: receipt.ReasonAwaitingCall, Unsent: true, WaitMS: 1000, ResponseDoc: slowDown.ResponseDoc}),
 		sent("keep-crashed-without-key", none),
 		sent("keep-key-expired", history.Terms{KeyTTL: 24 * time.Hour, Replays: true}),
 		empty("keep-expired").claim(history.Claim{}).request("charge", expiring),

@@ -117,6 +117,7 @@ func (n network) RoundTrip(r *http.Request) (*http.Response, error) {
 	if action := r.Header.Get("Idempotency-Key"); action != "" {
 		n.count("requests")
 		n.checkPause(action)
+		n.checkSender(r, action)
 
 		job, _ := ids.Split(action)
 		j := n.truth(job)
