@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"math/rand/v2"
 	"net/http"
 	"net/http/httptest"
 	"path/filepath"
@@ -64,8 +65,7 @@ func benchRatio(b *testing.B, measured, baseline func(id string) error) {
 	var took [2]time.Duration
 	run := time.Now().UnixNano()
 	for n := 0; b.Loop(); n++ {
-		for turn := range 2 {
-			i := (n + turn) % 2
+		for _, i := range rand.Perm(2) { // In a fixed order, checkpoints would always hit the same one.
 			begun := time.Now()
 			require.NoError(b, []func(string) error{measured, baseline}[i](fmt.Sprint(run, "-", n, "-", i)))
 			took[i] += time.Since(begun)

@@ -240,7 +240,7 @@ func (s *resolver) prepareLookup(a *history.Action) func(_ context.Context, time
 	if a.Stop != nil {
 		r.Intent.Expires = time.Now() // A lookup may be leaving the answer to a retry, which won't come.
 	}
-	if s.client.IsWrapped() && !a.SentAsRecorded && s.sendsAsIs(a) {
+	if s.sendsAsIs(a) { // The lookup must ask the account that a retry would reach.
 		r.Intent.Header = s.want.AsSent().Header
 	}
 	span := s.span("lookup")

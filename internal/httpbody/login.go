@@ -9,7 +9,6 @@ import (
 	"net/http"
 	"net/url"
 	"regexp"
-	"slices"
 	"strings"
 )
 
@@ -44,14 +43,23 @@ func PasswordField(header http.Header, body []byte) string {
 	return ""
 }
 
-func isPasswordName(name []byte) bool {
-	letters := make([]byte, 0, 64)
-	for _, c := range name {
-		if c |= 0x20; 'a' <= c && c <= 'z' {
-			letters = append(letters, c)
+// isPasswordName reports whether the letters of a text end in one of passwordEndings.
+func isPasswordName(text []byte) bool {
+	for _, ending := range passwordEndings {
+		left := len(ending)
+		for i := len(text) - 1; i >= 0 && left > 0; i-- {
+			c := text[i] | 0x20
+			if c == ending[left-1] {
+				left--
+			} else if 'a' <= c && c <= 'z' {
+				break
+			}
+		}
+		if left == 0 {
+			return true
 		}
 	}
-	return slices.ContainsFunc(passwordEndings, func(ending string) bool { return bytes.HasSuffix(letters, []byte(ending)) })
+	return false
 }
 
 func isDocument(body []byte) bool {
@@ -67,8 +75,25 @@ func passwordInDocument(body []byte) string {
 		return ""
 	case body[0] == '<':
 		return cmp.Or(firstPassword(xmlElement, body), firstPassword(xmlAttribute, body))
+	case mayHavePassword(body):
+		return passwordInJSON(body)
 	}
-	return passwordInJSON(body)
+	return ""
+}
+
+// mayHavePassword rules out most JSON without parsing it, which would double the time of a call
+// with a large body. A name precedes a colon, unless it is escaped or in XML.
+func mayHavePassword(text []byte) bool {
+	if bytes.Contains(text, []byte(`\u00`)) || bytes.IndexByte(text, '<') >= 0 {
+		return true
+	}
+
+	for before := range bytes.SplitSeq(text, []byte(":")) {
+		if isPasswordName(before) {
+			return true
+		}
+	}
+	return false
 }
 
 // Each of these captures the name of a field that has a text.

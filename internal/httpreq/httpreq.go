@@ -70,7 +70,9 @@ func ReadBody(req *http.Request) ([]byte, error) {
 	}
 	defer req.Body.Close()
 
-	body, err := io.ReadAll(io.LimitReader(req.Body, intent.MaxPayload+1))
+	buf := bytes.NewBuffer(make([]byte, 0, min(max(req.ContentLength, 0), intent.MaxPayload)+bytes.MinRead))
+	_, err := buf.ReadFrom(io.LimitReader(req.Body, intent.MaxPayload+1))
+	body := buf.Bytes()
 	switch {
 	case err != nil:
 		return nil, fmt.Errorf("%w: read the request body: %w", intent.ErrInvalid, err)
