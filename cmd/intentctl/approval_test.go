@@ -93,7 +93,7 @@ func TestCancelLeavesNewerRequests(t *testing.T) {
 func TestCancelReportsNewerRequests(t *testing.T) {
 	withMailer(t, func(t *testing.T, m *mailer) {
 		const cancel = "cancel --target mail --job news"
-		const newer = "40 newer requests match too, and will still be sent."
+		const newer = "40 newer requests match too, and can still be sent."
 		m.enqueue("news-a", 10, "mail")
 		approved := cancel + goAhead(m.run(t.Context(), exitOK, cancel))
 		m.enqueue("news-b", 40, "mail")

@@ -30,7 +30,7 @@ func pauseCommand(t *tool) *cobra.Command {
 The command takes two seconds. From then until you resume the target or --until has passed, a request
 can start only if the log already shows it in flight, and answers its process slowly. Requests that
 have begun still finish. New ones are recorded, and are sent after the pause unless you cancel them.
-Lookups go on.
+Lookups go on. No worker sends the request of a wrapped client, so queue its message again afterward.
 
 TARGET is a name or its leading parts, in any case: bank covers bank and bank/acme, but not banking.
 A final * matches any rest, and '*' covers all targets. If the same TARGET is already paused, you join
@@ -66,6 +66,7 @@ func resumeCommand(t *tool) *cobra.Command {
 		Short: "End a pause",
 		Long: `End the pause that was given the same TARGET. Workers start on its backlog within two seconds.
 The command says whose pause it has ended, and counts the requests that it releases, by action.
+It counts those of wrapped clients separately: queue their messages again, or cancel them.
 
 If a wider pause, such as '*', still covers the target, the command names it and exits with status 1.
 Narrower pauses stay, and the command lists them.`,

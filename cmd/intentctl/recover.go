@@ -21,6 +21,7 @@ func recoverCommand(t *tool) *cobra.Command {
 		Short: "Ask a running worker to check held requests now",
 		Long: `Ask a running worker to check held requests now, instead of at their next scheduled check.
 The worker asks the service what happened, records any result, and retries where that is safe.
+It never sends the request of a wrapped client: queue its message again, or cancel it.
 With a filter, the command does a dry run and shows how many requests match, unless you add --yes.
 
 On Fluss the command fails, because it can't reach another process. Use the console of the process
@@ -43,7 +44,8 @@ with intentctl retry --failure 401.`,
 				}
 				if !yes {
 					t.printLines(s.Preview())
-					t.printf("A worker would check %s, and retry where that is safe.\n"+dryRun, display.Requests(s.Ready()))
+					t.printLines(s.LeftOut())
+					t.printf("A worker would check %s%s.\n"+dryRun, display.Requests(s.Ready()), retries(s))
 					return nil
 				}
 				return printTally(ctx, t, s.MakeDue(ctx, log, func(int) {}))
@@ -53,6 +55,14 @@ with intentctl retry --failure 401.`,
 	f.register(cmd)
 	registerYes(cmd, &yes)
 	return cmd
+}
+
+// retries returns the end of a sentence about a check, if that can lead to a retry.
+func retries(s *rulings.Selection) string {
+	if s.IsAllWrapped() {
+		return ""
+	}
+	return ", and retry where that is safe"
 }
 
 func selectChecks(ctx context.Context, t *tool, log store.WorkerStore, f *filter, args []string) (*rulings.Selection, error) {

@@ -30,6 +30,8 @@ func nextStep(t *jobs.Timeline) string {
 		return "the log keeps its pauses in this job; end them with intentctl resume, which also closes the job if they have run out"
 	case a.CancelVerdict() == jobs.Cancel && a.Status == history.Held && a.Hold.LeftSandbox:
 		return fmt.Sprintf("action %q was saved for a sandbox; use intentctl cancel %s or, to send it to the current host, intentctl retry %s", a.ID, a.ID, a.HoldID)
+	case a.CancelVerdict() == jobs.Cancel && a.Wrapped:
+		return fmt.Sprintf("action %q hasn't reached its service, and no worker will send it; queue its message again, or use intentctl cancel %s", a.ID, a.ID)
 	case a.CancelVerdict() == jobs.Cancel:
 		return fmt.Sprintf("action %q hasn't reached its service; wait for it to be sent, or use intentctl cancel %s", a.ID, a.ID)
 	case t.State() == jobs.OnHold:
@@ -40,6 +42,8 @@ func nextStep(t *jobs.Timeline) string {
 		return fmt.Sprintf("action %q is on hold; check with the service, then use %s", a.ID, commands)
 	case t.State() == jobs.Pending:
 		return fmt.Sprintf("action %q is pending; wait for its result, or record it with intentctl report succeeded|failed %s", a.ID, a.ID)
+	case t.Job.Open() != nil && a.Wrapped:
+		return fmt.Sprintf("action %q is in progress, and no worker will send it; if the program's call has ended, queue its message again, or use intentctl cancel %s", a.ID, a.ID)
 	case t.Job.Open() != nil:
 		return fmt.Sprintf("action %q is in progress; make sure that a worker or a recovery loop is running, and follow it with intentctl trace %s", a.ID, t.ID)
 	case t.CanGiveUp():
@@ -105,12 +109,18 @@ func findAction(ctx context.Context, log store.WorkerStore, args []string) (t *j
 	return t, id, nil
 }
 
-// printAction prints the current state of an action.
+// printAction prints the current state of an action, and what its program lacks.
 func printAction(ctx context.Context, t *tool, log store.WorkerStore, id string) error {
 	job, _ := ids.Split(id)
 	timeline, err := jobs.Find(ctx, log, job)
-	if err == nil && timeline.Job.Action(id) != nil {
-		t.printf("%s: %s\n", id, jobs.StateOf(timeline.Job.Action(id)))
+	if err != nil || timeline.Action(id) == nil {
+		return err
 	}
-	return err
+
+	a := timeline.Action(id)
+	t.printf("%s: %s\n", id, jobs.StateOf(a.Action))
+	if lack := explain.Lack(a); lack != "" {
+		t.printf("%s\n", lack)
+	}
+	return nil
 }

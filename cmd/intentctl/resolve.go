@@ -26,10 +26,11 @@ type resolver struct {
 
 func resolveCommands(t *tool) (commands []*cobra.Command) {
 	for _, d := range []struct{ decision, short, effect string }{
-		{history.Confirm, "Record that held requests took effect", "Nothing is sent, and the jobs continue."},
+		{history.Confirm, "Record that held requests took effect", "Nothing is sent, and the jobs continue.\n" + responseHelp},
 		{history.Reject, "Record that held requests didn't take effect and shouldn't be sent", "Nothing is sent, and the jobs continue without them.\n" +
 			"If workers are still retrying a request, stop it with \"intentctl cancel\" before you look at the service."},
 		{history.Retry, "Record that held requests didn't take effect, and send them again", "A worker sends each request once more. If the service doesn't detect duplicates, the request may take effect twice.\n" +
+			"No worker sends the request of a wrapped client, so queue its message again afterward.\n" +
 			"A request that \"intentctl cancel\" has stopped is sent only if you name its hold by ID, or use --reason canceled."},
 	} {
 		r := &resolver{tool: t, ruling: rulings.Ruling{Verdict: d.decision}}
@@ -56,10 +57,13 @@ To decide those, select them with --auto. A retry leaves only those whose reques
 With a filter or several names, a hold with the reason duplicate_effect or contradicted is left as it
 is, and named. Decide it by itself, or select it with --reason.`,
 			Example: "  intentctl " + d.decision + ` invoice-20817 --by ada --why "the statement of 17 December"` + "\n  intentctl " + d.decision + " --target mail --reason no_lookup",
-			RunE: t.run(func(ctx context.Context, args []string) error {
-				return t.withLog(ctx, writeIf(len(args) > 0 || r.count > 0), func(log store.WorkerStore) error { return r.resolve(ctx, log, args) })
-			}),
 		}
+		cmd.RunE = t.run(func(ctx context.Context, args []string) error {
+			if err := checkResponse(cmd, r.ruling); err != nil {
+				return err
+			}
+			return t.withLog(ctx, writeIf(len(args) > 0 || r.count > 0), func(log store.WorkerStore) error { return r.resolve(ctx, log, args) })
+		})
 
 		r.filter.register(cmd)
 		r.approval.register(cmd, "apply the decision only if the filter matches exactly this many requests")
@@ -67,6 +71,7 @@ is, and named. Decide it by itself, or select it with --reason.`,
 		cmd.Flags().StringVar(&r.ruling.Why, "why", "", "the evidence for your decision, to record in the log")
 		if d.decision == history.Confirm {
 			cmd.Flags().StringVar(&r.ruling.Reference, "reference", "", "the service's ID for the effect, such as ch_1; the program receives it in the receipt")
+			registerResponse(cmd, &r.ruling)
 		}
 		commands = append(commands, cmd)
 	}
@@ -76,6 +81,9 @@ is, and named. Decide it by itself, or select it with --reason.`,
 func (r *resolver) resolve(ctx context.Context, log store.WorkerStore, args []string) (err error) {
 	if r.ruling.Reference != "" && len(args) != 1 {
 		return usageErrorf("--reference applies to a single request: name exactly one hold, or omit --reference")
+	}
+	if r.ruling.HasResponse() && len(args) != 1 {
+		return usageErrorf("--response applies to a single request: name exactly one hold, or omit --response")
 	}
 	if err := errors.Join(r.checkExclusive(args), r.approval.check(args)); err != nil {
 		return err

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -58,11 +59,20 @@ func selectNamed(ctx context.Context, t *tool, log store.WorkerStore, r rulings.
 					"intentctl find --decided 24h --json lists the last day's decisions", err)
 			}
 			if err != nil {
-				return nil, err
+				return nil, withResponseNote(err, r, name)
 			}
 		}
 	}
 	return s, nil
+}
+
+// withResponseNote adds to a refusal what has become of the ruling's response, if it has one.
+func withResponseNote(err error, r rulings.Ruling, name rulings.Name) error {
+	a := cmp.Or(name.Job.Action(name.Action), name.Job.Foremost())
+	if !r.HasResponse() || a == nil || strings.Contains(err.Error(), r.ResponseNote(a)) {
+		return err
+	}
+	return fmt.Errorf("%w\n%s", err, r.ResponseNote(a))
 }
 
 var errDecidedBefore = errors.New("already has a saved decision")
@@ -148,6 +158,8 @@ func whyImpossible(job *jobs.Timeline, p rulings.Point, verdict string) error {
 		return withNextStep(fmt.Errorf("%q is not on hold, or waits behind another action", cmp.Or(p.Action, job.ID)), job)
 	case verdict == explain.CheckNow: // The tally says that it needs a decision.
 		return nil
+	case verdict == history.Confirm: // Only its response can be in the way.
+		return fmt.Errorf("%q was not confirmed; run the command again without --response", p.Action)
 	}
 	return withNextStep(fmt.Errorf("%q: %s", p.Action, cmp.Or(c.NoReject, c.NoRetry)), job)
 }

@@ -114,6 +114,9 @@ func choicesOf(c *explain.Case) (lines []string) {
 		if choice.Value == history.Confirm && c.NoReject == "" { // a confirmed action keeps its reference
 			lines = append(lines, "  If "+c.Service+" shows an ID for it, add: --reference ID")
 		}
+		if choice.Value == history.Confirm && c.LacksResponse {
+			lines = append(lines, "  To supply what "+c.Service+" would have answered, add: --response JSON")
+		}
 		for _, risk := range choice.Risks {
 			lines = append(lines, "  "+risk.Title+" "+risk.Text)
 		}
@@ -195,6 +198,9 @@ func printEvents(t *tool, timeline *jobs.Timeline) error {
 		if t.hide && r.Type != store.Started && r.Type != store.HoldResolved {
 			delete(e, "detail")
 		}
+		if t.hide && r.Type == store.HoldResolved {
+			e["detail"] = headers.Redact(withoutResponse(r.Detail))
+		}
 		events = append(events, e)
 	}
 
@@ -204,4 +210,20 @@ func printEvents(t *tool, timeline *jobs.Timeline) error {
 	}
 	_, err = fmt.Fprintln(t.stdout, display.EscapeInvisible(string(text)))
 	return err
+}
+
+// withoutResponse returns the detail of a decision with only the status of the response that it
+// supplies, because the rest is payload. It returns "" for a detail that can't be read.
+func withoutResponse(detail string) string {
+	var r history.Resolution
+	if history.Decode(detail, &r) != nil {
+		return ""
+	}
+	if r.Response == nil {
+		return detail
+	}
+
+	r.Response = &history.ResponseDoc{Code: r.Response.Code, Omitted: true}
+	text, _ := history.Encode(r) // Strings and numbers always encode.
+	return text
 }

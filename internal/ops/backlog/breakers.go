@@ -67,7 +67,7 @@ func (o *Overview) describeBreakers(oldestFirst []limit.Breaker) []string {
 			remedy = "the check passes"
 		}
 		warnings = append(warnings, problem+" Its circuit breaker has been open since "+display.Clock(b.Since, time.Now())+", and "+
-			display.Count(b.Waiting(o.counts), "request is", "requests are")+" waiting. Sending resumes automatically once "+remedy+".")
+			display.Count(b.Waiting(o.counts), "request is", "requests are")+" waiting. Sending resumes automatically once "+remedy+", except for wrapped clients, which must call again.")
 	}
 	return warnings
 }

@@ -48,7 +48,7 @@ func TestBreakers(t *testing.T) {
 		require.Len(t, warningsOf(t, log, ""), 2)
 		require.Equal(t, []string{
 			"Bank keeps failing (POST /payouts, POST /refunds). Its circuit breaker has been open since 00:10 UTC, " +
-				"and 1 request is waiting. Sending resumes automatically once the service responds again.",
+				"and 1 request is waiting. Sending resumes automatically once the service responds again, except for wrapped clients, which must call again.",
 		}, warningsOf(t, log, "bank"))
 
 		// The workers have died, so their breakers no longer explain the delay.
@@ -72,7 +72,7 @@ func TestSharedBreaker(t *testing.T) {
 		for _, target := range []string{"", "mail", "mail/acme", "mail/a*"} {
 			require.Equal(t, []string{
 				"The service of the targets mail/* keeps failing (POST /send). Its circuit breaker has been open since 00:10 UTC, " +
-					"and 2 requests are waiting. Sending resumes automatically once the service responds again.",
+					"and 2 requests are waiting. Sending resumes automatically once the service responds again, except for wrapped clients, which must call again.",
 			}, warningsOf(t, log, target), target)
 		}
 		require.Empty(t, warningsOf(t, log, "bank"))

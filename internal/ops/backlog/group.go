@@ -80,7 +80,7 @@ func (g *Group) describe() (title, next string) {
 	case g.Reason == receipt.ReasonUnknownTarget:
 		return g.describeUnknownTarget()
 	case g.state == store.Held:
-		return explain.DescribeHold(g.Reason, g.service, g.Auto)
+		return explain.DescribeGroup(g.Reason, g.service, g.Auto)
 	case g.state == store.Pending:
 		return g.Name() + " has accepted these requests and will report the results later.", "They are only put on hold if a result is overdue."
 	}
@@ -155,7 +155,7 @@ func (g *Group) describeUnknownTarget() (title, next string) {
 	}
 
 	if all.left == 0 && all.other >= g.Jobs {
-		return explain.DescribeHold(g.Reason, g.service, g.Auto)
+		return explain.DescribeGroup(g.Reason, g.service, g.Auto)
 	}
 	return explain.DescribeSandboxHolds(g.service, all.other > 0 || all.left < g.Jobs)
 }

@@ -22,6 +22,7 @@ const maxReleaseCount = 10 * time.Second
 // Release counts the requests that workers will send once a pause has ended.
 type Release struct {
 	requests  int
+	wrapped   int        // further ones, which only their programs send
 	names     jobs.Names // only the most frequent ones
 	isPartial bool       // not all jobs could be read
 }
@@ -60,6 +61,9 @@ func (r *Release) add(t *jobs.Timeline, ending *history.Pause, others history.Pa
 		if !a.Status.Open() || a.Status == history.Pending {
 			continue
 		}
+		if a.AwaitsCall() && ending.Covers(a.Target()) {
+			r.wrapped++
+		}
 		if !a.WillBeSent() || others.Of(a.Target()) != nil {
 			return
 		}
@@ -74,7 +78,16 @@ func (r *Release) add(t *jobs.Timeline, ending *history.Pause, others history.Pa
 
 // Text says whose pause a resume has ended, and what that releases.
 func (r Release) Text(ended *history.Pause) string {
-	text := explain.WithVerb(ended.Target, "is", "are") + " resumed. " + display.Sentence(explain.Signed("The pause was set", "", ended.Owners)) + " This releases "
+	text := explain.WithVerb(ended.Target, "is", "are") + " resumed. " + display.Sentence(explain.Signed("The pause was set", "", ended.Owners)) + " " + r.released()
+	if r.wrapped > 0 {
+		text += " " + explain.AwaitCalls(r.wrapped)
+	}
+	return text
+}
+
+// released counts the requests that workers will send.
+func (r Release) released() string {
+	text := "This releases "
 	switch {
 	case r.isPartial:
 		text += "at least " + display.Requests(r.requests) + ", but not all could be counted."
@@ -105,6 +118,9 @@ func (r Release) Values() url.Values {
 		v.Add("action", name)
 		v.Add("count", strconv.Itoa(r.names[name]))
 	}
+	if r.wrapped > 0 {
+		v.Set("wrapped", strconv.Itoa(r.wrapped))
+	}
 	if r.isPartial {
 		v.Set("partial", "1")
 	}
@@ -115,6 +131,7 @@ func (r Release) Values() url.Values {
 func ParseRelease(v url.Values) Release {
 	r := Release{names: jobs.Names{}, isPartial: v.Has("partial")}
 	r.requests, _ = strconv.Atoi(v.Get("released"))
+	r.wrapped, _ = strconv.Atoi(v.Get("wrapped"))
 	for i := range min(len(v["action"]), len(v["count"]), jobs.MaxNames) {
 		if n, err := strconv.Atoi(v["count"][i]); err == nil && ids.CheckName(v["action"][i]) == nil {
 			r.names[v["action"][i]] = n

@@ -8,6 +8,7 @@ import (
 
 	"github.com/intentlog/intentlog/internal/limit"
 	"github.com/intentlog/intentlog/internal/ops/display"
+	"github.com/intentlog/intentlog/internal/ops/explain"
 	"github.com/intentlog/intentlog/internal/ops/jobs"
 	"github.com/intentlog/intentlog/internal/sqlstore"
 	"github.com/intentlog/intentlog/receipt"
@@ -101,7 +102,7 @@ func (o *Overview) stalledJobs(ctx context.Context, log store.WorkerStore, g *Gr
 	isLate := func(e store.Entry) bool {
 		return !e.Due.IsZero() && time.Since(e.Due) > late && !hasBreaker(breakers, e.Target) && o.pauses.Of(e.Target) == nil
 	}
-	if i := slices.IndexFunc(entries, isLate); i >= 0 {
+	if i := slices.IndexFunc(entries, isLate); i >= 0 && g.Reason != receipt.ReasonAwaitingCall { // No worker would end that wait.
 		// Heartbeats can't settle this, because a Worker sends them even if it never calls Run.
 		behind := "processing is " + display.Age(time.Since(entries[i].Due)) + " behind. "
 		if g.state == store.Held && !jobs.HasSchedule(log) {
@@ -119,6 +120,12 @@ func (o *Overview) stalledJobs(ctx context.Context, log store.WorkerStore, g *Gr
 	timelines := jobs.ReadEntries(ctx, log, entries, nil)
 	if err := jobs.ReadError(timelines); err != nil {
 		return nil, err
+	}
+	awaitsCall := func(l jobs.Listed) bool {
+		return isLate(l.Entry) && l.State() == jobs.InProgress && l.Foremost() != nil && l.Foremost().AwaitsCall()
+	}
+	if i := slices.IndexFunc(timelines, awaitsCall); i >= 0 {
+		warnings = append(warnings, "The request of job "+display.Plain(timelines[i].ID)+" is from a wrapped client. "+explain.AwaitsCall)
 	}
 	if i := slices.IndexFunc(timelines, func(l jobs.Listed) bool { return l.State() == jobs.Damaged }); i >= 0 {
 		warnings = append(warnings, "Job "+display.Plain(timelines[i].ID)+" cannot be read, so nothing is sent for it. Run intentctl verify.")

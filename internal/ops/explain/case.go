@@ -39,7 +39,12 @@ type Case struct {
 	Safe     string // why a retry can't take effect twice
 	Risk     string // how a retry could take effect twice
 
+	TakesResponse bool // see [jobs.Action.TakesResponse]
+	LacksResponse bool // see [jobs.Action.LacksResponse]
+
 	mayLeaveSandbox bool
+	isWrapped       bool
+	onlyAwaitsCall  bool // the program's next call may send it, so a retry would change nothing
 }
 
 // CaseOfUnreadable describes a job that is damaged or of a newer version, and returns nil for any
@@ -65,6 +70,9 @@ func CaseOf(a *jobs.Action, hide bool) *Case {
 
 	t := a.Timeline
 	c := &Case{Name: display.Plain(a.Name()), Service: display.ServiceName(a.Target()), MayHaveArrived: a.MayHaveArrived(), Clues: cluesOf(a.Action)}
+	c.isWrapped = a.Wrapped
+	c.TakesResponse = a.TakesResponse()
+	c.LacksResponse = c.TakesResponse && a.LacksResponse()
 	if hide {
 		c.Clues.Fields = nil
 	}
@@ -95,6 +103,7 @@ func CaseOf(a *jobs.Action, hide bool) *Case {
 		c.describeStop(a)
 	}
 	c.describeRetry(f)
+	c.onlyAwaitsCall = c.Reason == receipt.ReasonAwaitingCall && (c.Safe != "" || (f.Allowed() && !c.Stopped))
 	if !a.Hold.Manual && !c.LeftSandbox {
 		c.describeCheck(f)
 	}
@@ -147,9 +156,9 @@ func (c *Case) arrival(a *history.Action) string {
 	return "It may have arrived."
 }
 
-// describeRetry sets NoRetry, Safe or Risk. A retry counts as safe if a worker would send the
-// request on its own, without an operator's permission and without a lookup, once the hold was
-// lifted.
+// describeRetry sets NoRetry, Safe or Risk. A retry counts as safe if a worker, or the call of a
+// wrapped client, would send the request without an operator's permission and without a lookup, once
+// the hold was lifted.
 func (c *Case) describeRetry(f decide.Facts) {
 	if err := f.CheckDecision(history.Retry); err != nil {
 		c.NoRetry = err.Error()
@@ -161,6 +170,7 @@ func (c *Case) describeRetry(f decide.Facts) {
 	released.Allowed = false
 	released.Stop = nil
 	f.Action = &released
+	f.IsCall = true
 	step := decide.Next(f)
 	switch {
 	case step.Verb == decide.Send && (c.LeftSandbox || c.Stopped): // It has other risks.
@@ -202,6 +212,9 @@ func (c *Case) describeCheck(f decide.Facts) {
 	case step.Verb == decide.Reject && !c.MayHaveArrived:
 		c.Check = "The worker will record that it has expired."
 		return
+	case !c.MayHaveArrived && c.isWrapped: // There is nothing to ask, and nothing that a worker may send.
+		c.Check = ""
+		return
 	case !c.MayHaveArrived:
 		c.Check = "A worker will try to send it. " + LoopKeepsSchedule
 		return
@@ -213,6 +226,8 @@ func (c *Case) describeCheck(f decide.Facts) {
 		c.Check = "it expires without an effect."
 	case step.Reason == receipt.ReasonInFlight && c.Stopped:
 		c.Check = "it counts as canceled once the last request can no longer arrive."
+	case c.isWrapped:
+		c.Check = "it stays on hold, because no worker sends it."
 	case step.Reason == receipt.ReasonInFlight:
 		c.Check = "it is sent again once the last request can no longer arrive."
 		if !f.Expires.IsZero() {

@@ -107,8 +107,8 @@ func IfDuplicateRemains(service string) string {
 
 // Choices returns the decisions to offer. c may be nil.
 //
-// If the request can't have arrived, there is nothing to find out: a worker will send it unless it
-// is canceled. The only decision then is that the work was done some other way.
+// If the request can't have arrived, there is nothing to find out: it may be sent unless it is
+// canceled. The only decision then is that the work was done some other way.
 func (c *Case) Choices() []Choice {
 	if c == nil || c.ID == "" {
 		return nil
@@ -123,12 +123,20 @@ func (c *Case) Choices() []Choice {
 		if choice.Value == history.Retry {
 			choices[i].Safe = c.Safe
 		}
+		if choice.Value == history.Retry && c.isWrapped {
+			choices[i].leaveToCall(c.MayHaveArrived)
+		}
+		if choice.Value == history.Confirm && c.LacksResponse {
+			choices[i].Effect = "Nothing is sent. " + willLack
+		}
 	}
 	return choices
 }
 
 // OffersRetry reports whether a retry is possible, and would change anything.
-func (c *Case) OffersRetry() bool { return c.NoRetry == "" && (c.MayHaveArrived || c.LeftSandbox) }
+func (c *Case) OffersRetry() bool {
+	return c.NoRetry == "" && !c.onlyAwaitsCall && (c.MayHaveArrived || c.LeftSandbox)
+}
 
 // Choice is a decision that is offered to an operator.
 type Choice struct {
@@ -164,6 +172,15 @@ func Choices(service string, inDoubt, withRetry bool) []Choice {
 	}
 	if withRetry {
 		all = append(all, retry)
+	}
+	return all
+}
+
+// BulkChoices is like [Choices] for a list, of which any request may be from a wrapped client.
+func BulkChoices(service string, inDoubt, withRetry bool) []Choice {
+	all := Choices(service, inDoubt, withRetry)
+	if withRetry {
+		all[len(all)-1].Effect = "A worker sends each request, unless it is from a wrapped client. For those, queue their messages again afterward."
 	}
 	return all
 }

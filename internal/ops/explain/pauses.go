@@ -9,6 +9,7 @@ import (
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/ops/display"
 	"github.com/intentlog/intentlog/internal/ops/jobs"
+	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
 )
 
@@ -45,7 +46,8 @@ func Signed(text, period string, owners []history.Owner) string {
 // isn't known.
 func PauseNote(ctx context.Context, log store.WorkerStore, t *jobs.Timeline) string {
 	x := t.Job.Index()
-	if t.Err != nil || !decide.WaitsForWorker(store.Group{State: x.State, Reason: x.Reason, Manual: x.Wait == store.Never}) {
+	waitsForWorker := decide.WaitsForWorker(store.Group{State: x.State, Reason: x.Reason, Manual: x.Wait == store.Never})
+	if t.Err != nil || (!waitsForWorker && x.Reason != string(receipt.ReasonAwaitingCall)) {
 		return ""
 	}
 

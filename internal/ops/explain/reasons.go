@@ -1,6 +1,7 @@
 package explain
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"strings"
@@ -22,6 +23,8 @@ var holdWording = map[receipt.Reason]wording{
 	receipt.ReasonThrottled:   {"# is turning requests away for now.", "The worker will retry automatically."},
 	receipt.ReasonUnreachable: {"A request to # could not be sent.", "The worker will retry automatically. If that doesn't help, the message gives the cause."},
 	receipt.ReasonInFlight:    {"# may still be working on it.", "The worker will check again automatically."},
+
+	receipt.ReasonAwaitingCall: {"The request to # waits for the program to call again.", AwaitsCall},
 	receipt.ReasonAuth: {
 		"The credentials for # were refused, or could not be obtained.",
 		"Renew them. Requests that got status 401 are then sent within a minute, or within 15 minutes after hours of failures. For those that got status 403, request a check in the console or run intentctl recover. On Fluss, that command fails: use the console of the process that does the background work, or restart that process. A program that uses package recovery retries both where that is safe, after a backoff of up to 15 minutes.",
@@ -93,7 +96,12 @@ func describeHoldOf(a *history.Action) (title, next string) {
 	if h.LeftSandbox && h.Reason == receipt.ReasonUnknownTarget {
 		return sandboxWording.about(a.Target())
 	}
-	return DescribeHold(h.Reason, a.Target(), decide.AutoResolves(h.Reason, h.Manual))
+
+	title, next = DescribeHold(h.Reason, a.Target(), decide.AutoResolves(h.Reason, h.Manual))
+	if a.Wrapped {
+		next = cmp.Or(adviceForWrapped(h), next)
+	}
+	return title, next
 }
 
 func (w wording) about(target string) (title, next string) {
@@ -116,7 +124,7 @@ var sandboxWording = wording{
 // sandboxMix is for a group that may have both kinds of holds.
 var sandboxMix = wording{
 	"These requests were saved for a sandbox, or the program's target for # is missing or can't handle them.",
-	"Each one's message says which. Cancel, reject or retry those of a sandbox. The others continue once a developer has corrected the target.",
+	"Each one's message says which. Cancel, reject or retry those of a sandbox. The others continue once a developer has corrected the target." + exceptWrapped,
 }
 
 // mayLeaveSandbox reports whether a retry could lead to a hold for having left a sandbox. A worker

@@ -2,6 +2,7 @@ package explain
 
 import (
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/intentlog/intentlog/internal/ops/display"
@@ -14,8 +15,13 @@ import (
 const GiveUpEffect = "Its code won't run again, and the job can be deleted. Anything it has already done stays in effect."
 
 // Situation explains the state of a job that is pending, waiting or given up, or that had a request
-// rejected. It returns an empty string for other states.
+// rejected. It also says what only the program can continue, and which responses it lacks. It returns
+// an empty string if there is nothing to explain.
 func Situation(t *jobs.Timeline) string {
+	return strings.TrimSpace(describeState(t) + " " + lacks(t))
+}
+
+func describeState(t *jobs.Timeline) string {
 	a := t.Foremost()
 	state := t.State()
 	if t.IsPauses() {
@@ -26,6 +32,10 @@ func Situation(t *jobs.Timeline) string {
 	}
 
 	switch state {
+	case jobs.InProgress:
+		if a != nil && a.AwaitsCall() {
+			return "The request is from a wrapped client, and needs your help if the program's call has ended. " + AwaitsCall
+		}
 	case jobs.Pending:
 		return withService("# has accepted the request and will report the result later. It won't be sent again, and needs no decision.", a.Target())
 	case jobs.Canceled, jobs.Expired:

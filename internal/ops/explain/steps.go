@@ -86,6 +86,7 @@ func (n *narrator) apply() error {
 	callBefore := n.job.Call
 	subject := n.job.Action(n.record.ActionID)
 	wasDuplicate := subject != nil && subject.Contradiction != nil && !subject.Disputed()
+	wasConfirmed := subject != nil && subject.Status == history.Confirmed
 	wasStopped := jobs.IsStopped(subject)
 
 	if err := n.job.Apply(n.record); err != nil {
@@ -116,10 +117,7 @@ func (n *narrator) apply() error {
 		n.received(a, "# has a record of it.", jobs.Done)
 		n.found = a.ID
 	case store.ActionConfirmed:
-		if n.found != a.ID { // After a lookup, this event only repeats the receipt.
-			n.received(a, "# completed it.", jobs.Done)
-		}
-		n.found = ""
+		n.confirmed(a, wasConfirmed)
 	case store.ActionRejected:
 		n.rejected(a)
 	case store.HoldUnknown:
@@ -141,6 +139,7 @@ func (n *narrator) apply() error {
 		n.add(Step{Text: strings.TrimSpace(text + " " + evidenceOf(a, n.hide)), State: jobs.OnHold, Response: response})
 	case store.HoldResolved:
 		n.resolved(a, wasDuplicate, wasStopped)
+		n.supplied()
 	case store.Completed:
 		n.completed()
 	case history.Erased:
@@ -203,6 +202,16 @@ func (n *narrator) requested(a *history.Action) {
 		text += " Deadline for sending it: " + display.Clock(req.Expires, n.now) + "."
 	}
 	n.add(Step{Text: text, Saved: &saved})
+}
+
+func (n *narrator) confirmed(a *history.Action, wasConfirmed bool) {
+	d := jobs.DecisionOf(n.record)
+	isOnlyResponse := wasConfirmed && d != nil && d.HasResponse && d.Reference == ""
+	if n.found != a.ID && !isOnlyResponse { // After a lookup, this event only repeats the receipt.
+		n.received(a, "# completed it.", jobs.Done)
+	}
+	n.found = ""
+	n.supplied()
 }
 
 func (n *narrator) received(a *history.Action, text string, state jobs.State) {

@@ -125,7 +125,12 @@ func (a *Action) CancelVerdict() string {
 func (a *Action) CanCancel() bool { return a.CancelVerdict() != "" }
 
 // WillBeSent reports whether workers may send the action's request without anybody's decision.
-func (a *Action) WillBeSent() bool {
+func (a *Action) WillBeSent() bool { return !a.Wrapped && a.needsNoDecision() }
+
+// AwaitsCall is like WillBeSent for an action of a wrapped client, which only its program sends.
+func (a *Action) AwaitsCall() bool { return a.Wrapped && a.needsNoDecision() }
+
+func (a *Action) needsNoDecision() bool {
 	needsDecision := a.Status == history.Held && a.Hold.Manual
 	return !needsDecision && a.CanCancel()
 }

@@ -42,6 +42,8 @@ type Decision struct {
 
 	// Message is what a report says in the service's words, so it counts as payload.
 	Message string
+	// HasResponse reports that the operator has also supplied a response. See [SuppliedIn].
+	HasResponse bool
 
 	// These are set only for a decision that was read from a [Timeline].
 	EndsHold bool
@@ -57,6 +59,8 @@ type detail struct {
 	Decision, By, Reason, Message, Reference, From string
 
 	MayHaveArrived bool `json:"may_have_arrived"`
+
+	Response *history.ResponseDoc
 }
 
 // signedDetail decodes an event, and reports whether it names an operator or a stop's author.
@@ -84,6 +88,7 @@ func DecisionOf(r *store.Record) *Decision {
 	}
 
 	d := &Decision{By: doc.By, Reference: doc.Reference, ID: r.EventID, Action: r.ActionID, At: time.UnixMilli(r.CommitMS).UTC()}
+	d.HasResponse = doc.Response != nil
 	isCanceled := r.Type == store.ActionRejected && doc.Reason == string(receipt.ReasonCanceled)
 	switch {
 	case r.Type == store.HoldResolved:
@@ -172,10 +177,14 @@ func (d *Decision) Is(verdict string) bool {
 
 // verb says what the decision has done.
 func (d *Decision) verb() string {
+	verb := Verbs[d.Verdict]
 	if d.ClosesDuplicate {
-		return "Hold closed"
+		verb = "Hold closed"
 	}
-	return Verbs[d.Verdict]
+	if d.HasResponse {
+		verb += ", with a response,"
+	}
+	return verb
 }
 
 // String says who decided what, when and why.

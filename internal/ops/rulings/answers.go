@@ -8,6 +8,7 @@ import (
 	"github.com/intentlog/intentlog/internal/ops/display"
 	"github.com/intentlog/intentlog/internal/ops/explain"
 	"github.com/intentlog/intentlog/internal/ops/jobs"
+	"github.com/intentlog/intentlog/receipt"
 )
 
 // Answers counts the answers to one ruling on many requests, and remembers which it has skipped.
@@ -19,6 +20,8 @@ type Answers struct {
 
 	theirs []*jobs.Bulk
 	skips  []skip
+
+	response string // of the last answer, because a ruling with a response is for one request
 }
 
 // skip is a request for which a ruling isn't saved.
@@ -31,6 +34,9 @@ type skip struct {
 // resent is the kind of skip for [Answer.Resent].
 const resent = "resent"
 
+// awaitsCall is the kind of skip for a request that only its program can continue.
+const awaitsCall = string(receipt.ReasonAwaitingCall)
+
 func kindOfDecision(d *jobs.Decision) string { return d.Verdict + " by " + d.By }
 
 func (as *Answers) add(id string, a Answer) {
@@ -38,6 +44,8 @@ func (as *Answers) add(id string, a Answer) {
 	if a.Decision != nil && a.Decision.Verdict == history.Stop {
 		stops = 1
 	}
+
+	as.response = a.response
 
 	var kind string
 	switch a.Result {
@@ -60,7 +68,9 @@ func (as *Answers) add(id string, a Answer) {
 		as.Busy++
 	case Impossible:
 		as.Impossible++
+		kind = string(a.reason)
 	case MayResolve: // Its sentence counts the names.
+		kind = string(a.reason)
 	case Contradictory:
 		as.Contradictory++
 		kind = string(a.reason)
@@ -173,15 +183,24 @@ func (as *Answers) leftOut(verdict string) (notes []string) {
 			"To decide such holds anyway, filter by --auto, or in the console by “Waiting for”."+affected(names, len(names)))
 	}
 
-	names := affected(as.named(Impossible, ""), as.Impossible)
+	if names := as.named(MayResolve, awaitsCall); names != nil {
+		notes = append(notes, explain.AwaitCalls(len(names))+" To decide such holds anyway, filter by --auto, or in the console by “Waiting for”."+affected(names, len(names)))
+	}
+	unsent := as.named(Impossible, awaitsCall)
+	if unsent != nil {
+		notes = append(notes, "There is nothing to check for a request that hasn't reached the service. "+explain.AwaitCalls(len(unsent))+affected(unsent, len(unsent)))
+	}
+
+	impossible := as.Impossible - len(unsent)
+	names := affected(as.named(Impossible, ""), impossible)
 	switch {
-	case as.Impossible == 0:
+	case impossible == 0:
 	case verdict == explain.CheckNow:
-		notes = append(notes, display.Count(as.Impossible, "request needs", "requests need")+" a decision, because a worker can't find out what happened. Confirm or reject them instead."+names)
+		notes = append(notes, display.Count(impossible, "request needs", "requests need")+" a decision, because a worker can't find out what happened. Confirm or reject them instead."+names)
 	case verdict == jobs.Cancel:
-		notes = append(notes, "It is too late for "+display.Requests(as.Impossible)+", which the service has accepted or performed."+names)
+		notes = append(notes, "It is too late for "+display.Requests(impossible)+", which the service has accepted or performed."+names)
 	default:
-		notes = append(notes, "This decision is not possible for "+display.Requests(as.Impossible)+". They stay on hold; review them one at a time to see what is possible."+names)
+		notes = append(notes, "This decision is not possible for "+display.Requests(impossible)+". They stay on hold; review them one at a time to see what is possible."+names)
 	}
 
 	names = affected(as.named(WasStopped, ""), as.WasStopped)

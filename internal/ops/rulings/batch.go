@@ -11,6 +11,7 @@ import (
 	"github.com/intentlog/intentlog/internal/ops/backlog"
 	"github.com/intentlog/intentlog/internal/ops/display"
 	"github.com/intentlog/intentlog/internal/ops/jobs"
+	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
 )
 
@@ -170,6 +171,8 @@ func (c *collector) visit(t jobs.Listed) error {
 			// A contradiction that was left out is no part of the batch, even once somebody has closed it.
 		case b.resolving(then, a).LeftBy(c.Verdict) == 0:
 			points = append(points, Current(then.Timeline, a.ID))
+		case t.Job.Action(a.ID).Status.Open() && a.Wrapped:
+			c.Answers.add(a.ID, Answer{Result: MayResolve, reason: receipt.ReasonAwaitingCall})
 		case t.Job.Action(a.ID).Status.Open():
 			c.Answers.add(a.ID, Answer{Result: MayResolve})
 		}

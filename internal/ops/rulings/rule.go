@@ -73,13 +73,19 @@ type Answer struct {
 	// That can go on for as long as workers retry it.
 	Resent bool
 
-	reason receipt.Reason // for Contradictory
+	reason receipt.Reason // for Contradictory; for Impossible and MayResolve, awaiting_call or empty
 	hold   string         // the ID of the action's current hold, for Lands
 	change string         // a phrase, for Changed
+
+	response string // what has become of the ruling's response, if it has one and isn't written
 }
 
 // Judge applies the rule.
 func Judge(t *jobs.Timeline, p Point, r Ruling) Answer {
+	return r.withResponse(judgeVerdict(t, p, r), t.Action(p.Action))
+}
+
+func judgeVerdict(t *jobs.Timeline, p Point, r Ruling) Answer {
 	if t.Err != nil {
 		return Answer{Result: Impossible}
 	}
@@ -194,6 +200,10 @@ func isOneEffect(a *history.Action) bool {
 
 // Explain returns sentences that tell the author of r what has become of it.
 func (a Answer) Explain(r Ruling) string {
+	return strings.TrimSpace(a.explainVerdict(r) + " " + a.response)
+}
+
+func (a Answer) explainVerdict(r Ruling) string {
 	switch a.Result {
 	case Yours:
 		if r.Reference != "" && r.Reference != a.Decision.Reference {

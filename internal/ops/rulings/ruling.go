@@ -16,6 +16,9 @@ type Ruling struct {
 	Verdict   string // a decision of package history, [jobs.Cancel], [jobs.GiveUp], [explain.CheckNow] or [AnyVerdict]
 	By, Why   string
 	Reference string // the service's ID for the effect
+
+	// Response and Status are what the operator has typed in place of the service's response.
+	Response, Status string
 }
 
 // AnyVerdict selects the requests for a form on which the operator has yet to choose the verdict.
@@ -29,7 +32,7 @@ func (r Ruling) needsHold() bool { return !r.Withdraws() && r.Verdict != AnyVerd
 
 // InputError reports a mistake in what an operator has typed.
 type InputError struct {
-	Field string // by, why or reference
+	Field string // by, why, reference, response or status
 	Text  string // a sentence
 }
 
@@ -47,6 +50,7 @@ func (r Ruling) Clean() (Ruling, *InputError) {
 		r.Why = display.OneLine(r.Why)
 	}
 
+	_, badResponse := r.Supplied()
 	switch err := history.CheckOperator(r.By); {
 	case err != nil:
 		return r, &InputError{"by", "The " + err.Error() + "."}
@@ -54,6 +58,8 @@ func (r Ruling) Clean() (Ruling, *InputError) {
 		return r, &InputError{"reference", "You can only enter an ID if the request took effect. Choose that option, or clear this field."}
 	case history.CheckReference(r.Reference) != nil:
 		return r, &InputError{"reference", "The ID is longer than 256 bytes, or contains characters that are not printable."}
+	case badResponse != nil:
+		return r, badResponse
 	case r.Why == "":
 		return r, &InputError{"why", "Say what you saw, and where."}
 	case r.Withdraws() && decide.Clip(r.Why) != r.Why:

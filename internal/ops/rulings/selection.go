@@ -39,6 +39,8 @@ type Selection struct {
 	stops   int  // how many a cancellation would only stop
 	claimed int  // for how many it has to wait for a worker, or for its lease
 	inDoubt bool // one of the held ones may have arrived
+	wrapped int  // how many only their program can send
+	lacking int  // how many a confirmation would leave without a response
 
 	contradiction receipt.Reason // of their holds, if those are contradictions
 
@@ -58,10 +60,17 @@ type selected struct {
 	hold   string
 	latest int32 // the number of the job's events when it was read
 	waits  bool  // it counts as claimed
+
+	isWrapped     bool
+	lacksResponse bool // once the ruling has confirmed it
+	hasReference  bool // likewise
 }
 
 // Ready returns the number of requests on which the ruling lands.
 func (s *Selection) Ready() int { return len(s.ready) }
+
+// IsAllWrapped reports whether a retry or a check lands on no request that a worker may send.
+func (s *Selection) IsAllWrapped() bool { return s.wrapped == s.Ready() }
 
 // Add selects points of one job, in order, and returns the answer for each. It ignores an action
 // that is already selected.
@@ -92,8 +101,9 @@ func (s *Selection) Add(t *jobs.Timeline, points ...Point) (answers []Answer) {
 		if waits {
 			s.claimed++
 		}
-		s.ready = append(s.ready, selected{p, answer.Result, strings.Clone(answer.hold), t.Job.Events, waits})
+		s.ready = append(s.ready, selected{Point: p, result: answer.Result, hold: strings.Clone(answer.hold), latest: t.Job.Events, waits: waits})
 		if a := t.Action(p.Action); a != nil {
+			s.describeCaller(a, &s.ready[len(s.ready)-1])
 			s.describe(a, p, answer)
 			lands[a.ID] = true
 			if first == nil {
@@ -117,6 +127,9 @@ func (s *Selection) judge(t *jobs.Timeline, p Point) Answer {
 	}
 
 	answer := Judge(t, p, s.Ruling)
+	if a := t.Action(p.Action); answer.Result == Impossible && s.Verdict == explain.CheckNow && a != nil && a.AwaitsCall() && !a.MayHaveArrived() {
+		answer.reason = receipt.ReasonAwaitingCall
+	}
 	if s.keepsStops && answer.Result == Lands {
 		if stop := t.Action(p.Action).StoppedBy(); stop != nil {
 			return Answer{Result: WasStopped, Decision: stop}
@@ -152,6 +165,26 @@ func (s *Selection) describe(a *jobs.Action, p Point, answer Answer) {
 		for _, risk := range explain.CaseOf(a, false).Risks(s.Verdict) {
 			s.Risks[risk]++
 		}
+	}
+}
+
+// describeCaller notes what the program that has made a request will need after the ruling.
+func (s *Selection) describeCaller(a *jobs.Action, r *selected) {
+	switch {
+	case s.Verdict == history.Retry:
+		r.isWrapped = a.Wrapped
+	case s.Verdict == explain.CheckNow:
+		r.isWrapped = a.AwaitsCall()
+	case s.Verdict == history.Confirm, s.Verdict == AnyVerdict && a.IsDecidable():
+		r.lacksResponse = !s.HasResponse() && a.LacksResponse()
+		r.hasReference = s.Reference != "" || a.Reference != ""
+	}
+
+	if r.isWrapped {
+		s.wrapped++
+	}
+	if r.lacksResponse {
+		s.lacking++
 	}
 }
 
@@ -224,6 +257,12 @@ func (s *Selection) Preview() (sentences []string) {
 	}
 	if n := s.Later.Programs; n > 0 {
 		sentences = append(sentences, "The code of "+display.Jobs(n)+" hasn't finished, and may go on to make requests that aren't recorded yet.")
+	}
+	if s.wrapped > 0 {
+		sentences = append(sentences, explain.AwaitCalls(s.wrapped))
+	}
+	if s.lacking > 0 {
+		sentences = append(sentences, willLack(s.lacking))
 	}
 	return sentences
 }

@@ -54,6 +54,12 @@ func (s *Selection) each(ctx context.Context, progress func(int), fn func(select
 			return
 		}
 		tally.add(r.id(), answer)
+		if answer.Result == Saved && r.isWrapped {
+			tally.wrapped = append(tally.wrapped, r.Action)
+		}
+		if answer.Result == Saved && r.lacksResponse {
+			tally.lacking = append(tally.lacking, r)
+		}
 	}
 
 	// A job whose worker was killed takes as long as its lease. All of those wait at once, and they
@@ -103,6 +109,10 @@ type Tally struct {
 	notBegun  []string // because of an interruption
 	failed    []string // writes that returned an error, but may still have succeeded
 	err       error    // of the last failure
+
+	// Of the requests for which the ruling was saved, these need more before their programs continue.
+	wrapped []string
+	lacking []selected
 }
 
 // Complete reports whether the ruling is saved for every request that was approved, or on which
@@ -171,7 +181,7 @@ func (t *Tally) Notes() []string {
 		notes = append(notes, "Some of the failed ones may have been saved anyway. Repeating the decision is safe, and tells you which. The error was: "+display.Line(t.err.Error(), 300)+"."+affected(t.failed, n))
 	}
 	if s.Newer > 0 {
-		notes = append(notes, display.Count(s.Newer, "newer request matches", "newer requests match")+" too, and will still be sent.")
+		notes = append(notes, display.Count(s.Newer, "newer request matches", "newer requests match")+" too, and can still be sent.")
 	}
 	if s.Verdict == jobs.Cancel && s.Later.Requests > 0 {
 		notes = append(notes, s.Later.String())
@@ -179,12 +189,32 @@ func (t *Tally) Notes() []string {
 
 	switch {
 	case t.Saved == 0, s.Verdict == jobs.Cancel, s.Verdict == history.Retry && !s.inDoubt:
+	case s.Verdict == explain.CheckNow && len(t.wrapped) == t.Saved:
+		notes = append(notes, "A running worker will now ask the service if it can, and record any results.", explain.CheckMayFail)
 	case s.Verdict == explain.CheckNow:
 		notes = append(notes, "A running worker will now ask the service, record any results, and retry where that is safe. "+explain.LoopKeepsSchedule, explain.CheckMayFail)
 	case s.contradiction == receipt.ReasonDuplicateEffect:
 		notes = append(notes, explain.IfDuplicateRemains("the service"))
 	default:
 		notes = append(notes, explain.IfWrong(s.Verdict, "the service"))
+	}
+	return append(notes, t.callerNotes()...)
+}
+
+// callerNotes says what the programs that have made the requests still need.
+func (t *Tally) callerNotes() (notes []string) {
+	if n := len(t.wrapped); n > 0 {
+		notes = append(notes, explain.AwaitCalls(n)+affected(t.wrapped, n))
+	}
+	if t.lacking != nil {
+		notes = append(notes, lackNote(t.lacking))
+	}
+
+	switch {
+	case t.selection.HasResponse() && t.Saved > 0:
+		notes = append(notes, explain.ResponseSaved)
+	case t.response != "" && t.Yours == 0:
+		notes = append(notes, t.response)
 	}
 	return notes
 }

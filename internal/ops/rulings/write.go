@@ -95,5 +95,10 @@ func (w Writer) write(ctx context.Context, p Point, r Ruling, hold string) error
 		_, name := ids.Split(p.Action)
 		return w.Cancel(ctx, p.Job, name, intentlog.Cancellation{By: r.By, Why: r.Why, Stop: true})
 	}
-	return w.Resolve(ctx, history.Resolution{Decision: r.Verdict, By: r.By, Reason: r.Why, Reference: r.Reference, Hold: hold})
+
+	response, invalid := r.Supplied()
+	if invalid != nil {
+		return invalid
+	}
+	return w.Resolve(ctx, history.Resolution{Decision: r.Verdict, By: r.By, Reason: r.Why, Reference: r.Reference, Response: response, Hold: hold})
 }

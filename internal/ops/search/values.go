@@ -103,6 +103,9 @@ func (v *valueList) event(r *store.Record) {
 	}
 	response, _ := doc.Response() // A damaged one has no body.
 	v.body("response", doc.Header["Content-Type"], response.Body)
+	if supplied := jobs.SuppliedIn(r); supplied != nil {
+		v.body("response", supplied.Header.Get("Content-Type"), supplied.Body)
+	}
 	result, _ := doc.Bytes()
 	v.body("result", "", result)
 }

@@ -27,6 +27,7 @@ const (
 // form holds an operator's input and any error in it, so that the page can show both again.
 type form struct {
 	Decision, Why, Reference string
+	Response, ResponseStatus string   // in place of the service's
 	Job                      string   // on the page of a job; may be an action ID
 	Scope, Count             string   // on a list
 	Holds                    []string // the hold of a job's page, or the marks of the selected rows
@@ -61,6 +62,8 @@ func formOf(r *http.Request, user string) form {
 		Holds: r.Form["hold"], seen: text("seen"), warned: strings.Join(r.Form["warned"], " "), mix: text("mix"),
 		later: text("later"), uncounted: text("uncounted") != "", by: user,
 	}
+	f.Response = text("response")
+	f.ResponseStatus = text("status")
 	f.shown, _ = strconv.Atoi(text("shown")) // zero matches no list
 	f.resolving.Holds, _ = strconv.Atoi(text("resolving"))
 	f.resolving.InDoubt, _ = strconv.Atoi(text("doubted"))
@@ -94,7 +97,7 @@ func (f form) ruling() rulings.Ruling {
 }
 
 func (f form) cleanRuling() (rulings.Ruling, *rulings.InputError) {
-	r := rulings.Ruling{Verdict: f.Decision, By: f.by, Why: f.Why, Reference: f.Reference}
+	r := rulings.Ruling{Verdict: f.Decision, By: f.by, Why: f.Why, Reference: f.Reference, Response: f.Response, Status: f.ResponseStatus}
 	if strings.HasPrefix(f.Decision, cancelPrefix) && f.Scope == "" {
 		r.Verdict = jobs.Cancel
 	}
@@ -150,6 +153,8 @@ func (f *form) validate() {
 		f.invalid("decision", "The form must name one hold. Reload the page and try again.")
 	case isList && r.Reference != "":
 		f.invalid("decision", "An ID belongs to one request, so enter it on the page of its job.")
+	case isList && r.HasResponse():
+		f.invalid("decision", "A response belongs to one request, so enter it on the page of its job.")
 	case mistake != nil:
 		f.invalid(mistake.Field, mistake.Text)
 	}
@@ -196,7 +201,7 @@ func (f *form) validateScope() {
 	typed, _ := strconv.Atoi(strings.Join(strings.FieldsFunc(f.Count, func(r rune) bool { return r == ',' || unicode.IsSpace(r) }), ""))
 	switch {
 	case f.expected() == 0 && f.Scope == scopeAll && f.shown > 0:
-		f.invalid("scope", "All of these requests may resolve automatically. To decide them anyway, select them, or set “Waiting for” to “A worker”.")
+		f.invalid("scope", "All of these requests may resolve automatically. To decide them anyway, select them, or set “Waiting for” to “A worker or a call”.")
 	case f.expected() == 0:
 		f.invalid("scope", "Select at least one request, or choose all.")
 	case typed != f.expected() && f.Decision != explain.CheckNow:

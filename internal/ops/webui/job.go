@@ -70,6 +70,8 @@ func savedNotice(shown *jobs.Action, d *jobs.Decision, user string) string {
 		return notice
 	case d.Verdict == history.Stop:
 		return notice + " " + explain.StopEffect
+	case shown.ID == d.Action && shown.AwaitsCall():
+		return notice + " " + explain.AwaitsCall
 	case shown.ID == d.Action:
 		return notice + " The request is on hold again."
 	}
@@ -147,6 +149,9 @@ func (v *jobView) fill(t *jobs.Timeline, shown *jobs.Action, next jobs.Check, hi
 	case !v.stillOffers(f, t, shown):
 		v.Form = form{}
 		v.Alert = f.Error + " You had typed: “" + display.Lines(f.Why) + "”"
+		if f.Response != "" {
+			v.Alert += " Your response was: " + display.Lines(strings.TrimSpace(f.ResponseStatus+" "+f.Response))
+		}
 	case v.Case != nil && f.isStale(t):
 		v.Form.Decision = "" // It was chosen for another hold.
 	}

@@ -210,7 +210,7 @@ func (v *listView) offerChoices(listed []table.Row, rows []row) {
 		v.Question = explain.Question(sample.Reason, service)
 		v.Choices = explain.ContradictionChoices(sample.Reason, service)
 	default:
-		v.Choices = explain.Choices(service, v.InDoubt, canRetry)
+		v.Choices = explain.BulkChoices(service, v.InDoubt, canRetry)
 	}
 	for i, choice := range v.Choices {
 		v.Choices[i].Risks = explain.SortRisks(risks[choice.Value])

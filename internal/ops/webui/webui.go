@@ -48,6 +48,14 @@ func (srv *server) writeThrough(w *worker.Worker) {
 		return w.GiveUp(ctx, job, intentlog.Cancellation{By: by, Why: why})
 	}
 	srv.writer.Resolve = func(ctx context.Context, r history.Resolution) error {
-		return w.Resolve(ctx, r.Hold, intentlog.Resolution{Verdict: intentlog.Verdict(r.Decision), By: r.By, Why: r.Reason, Reference: r.Reference})
+		resolution := intentlog.Resolution{Verdict: intentlog.Verdict(r.Decision), By: r.By, Why: r.Reason, Reference: r.Reference}
+		if r.Response != nil {
+			response, err := r.Response.Response()
+			if err != nil {
+				return err
+			}
+			resolution.Response = &response
+		}
+		return w.Resolve(ctx, r.Hold, resolution)
 	}
 }
