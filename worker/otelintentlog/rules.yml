@@ -75,8 +75,10 @@ groups:
           description: "Check that a worker is running, that the service responds, and the target's limits."
           runbook_url: https://github.com/intentlog/intentlog/blob/main/docs/operations.md#intentlogbacklog
 
+      # A wrapped call that waits for its queue's next delivery is normal, and a busy queue always has
+      # some. IntentlogStuck fires if one has waited for an hour.
       - alert: IntentlogHeld
-        expr: max by (intentlog_target, intentlog_reason) (intentlog_actions_held) > 0
+        expr: max by (intentlog_target, intentlog_reason) (intentlog_actions_held{intentlog_reason!="awaiting_call"}) > 0
         for: 5m
         labels:
           severity: ticket

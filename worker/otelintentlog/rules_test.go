@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -39,6 +40,21 @@ type scenario struct {
 
 func doOnce(t *testing.T, w *worker.Worker, _ string) {
 	_, _ = w.Do(t.Context(), "order-1729", "charge", charge) // The metrics show the outcome.
+}
+
+// throttling answers every request with a 429.
+type throttling struct{}
+
+func (throttling) RoundTrip(*http.Request) (*http.Response, error) {
+	return &http.Response{StatusCode: http.StatusTooManyRequests, Header: http.Header{}, Body: http.NoBody}, nil
+}
+
+func callWrapped(t *testing.T, w *worker.Worker, _ string) {
+	req, err := http.NewRequestWithContext(worker.WithID(t.Context(), "order-1729"), http.MethodPost, "https://bank.example/charges", strings.NewReader("{}"))
+	require.NoError(t, err)
+	resp, err := w.Wrap(throttling{}).RoundTrip(req)
+	require.NoError(t, err)
+	require.NoError(t, resp.Body.Close())
 }
 
 func failAfterAction(t *testing.T, w *worker.Worker, _ string) {
@@ -89,6 +105,7 @@ var scenarios = []scenario{
 		},
 		alerts: []string{"IntentlogBacklog", "IntentlogStuck"},
 	},
+	{name: "awaiting_call", target: intentlog.Target{Base: "https://bank.example", Transport: throttling{}}, run: callWrapped, alerts: []string{"IntentlogStuck"}},
 	{name: "paused", target: answering(receipt.ErrUnprocessed), run: pausing(charge.Target)},
 	{
 		name: "paused_elsewhere", target: answering(receipt.ErrUnprocessed), run: pausing("mail"),
