@@ -37,6 +37,28 @@ func shellWords(line string) (words []string) {
 	return words
 }
 
+// disconnecting is a transport that loses every response.
+type disconnecting struct{}
+
+func (disconnecting) RoundTrip(*http.Request) (*http.Response, error) {
+	return nil, io.ErrUnexpectedEOF
+}
+
+// loseTicket makes a wrapped call whose response is lost.
+func loseTicket(t *testing.T, log store.WorkerStore, id string) {
+	w, err := worker.Open(t.Context(), log, &worker.Options{Targets: intentlog.Targets{"desk": {Base: "https://desk.example"}}})
+	require.NoError(t, err)
+	defer w.Close()
+
+	req, err := http.NewRequestWithContext(worker.WithID(t.Context(), id), http.MethodPost, "https://desk.example/tickets", strings.NewReader("{}"))
+	require.NoError(t, err)
+	resp, err := w.Wrap(disconnecting{}).RoundTrip(req)
+	if err == nil {
+		resp.Body.Close()
+	}
+	require.Error(t, err)
+}
+
 // TestOperationsDoc runs the commands in the blocks of the operator's pages, and compares their
 // output with the text. Where Ada decides, it submits the console's form.
 func TestOperationsDoc(t *testing.T) {
@@ -101,6 +123,8 @@ func TestOperationsDoc(t *testing.T) {
 					require.NoError(t, err)
 				}
 				require.NoError(t, w.Enqueue(ctx, "invoice-20822", "payout", payout))
+			case strings.Contains(block, "## Supply a lost response"):
+				loseTicket(t, log, "order-17")
 			case strings.Contains(block, "## Failures"):
 				require.NoError(t, outage.Emails(ctx, log, 31))
 			case strings.Contains(block, "## Erase a customer's data"):

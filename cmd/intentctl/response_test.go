@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"html"
+	"io"
 	"net/http"
 	"regexp"
 	"strings"
@@ -63,8 +64,13 @@ func TestResponseIsSavedOrRefused(t *testing.T) {
 
 	for _, command := range []string{"confirm lost-1" + byAda, "report succeeded lost-1 --by ada"} {
 		for _, flags := range [][]string{
-			{"--response", ""}, {"--response", " "}, {"--response", "{"}, {"--status", "201"},
-			{"--response", "{}", "--status", "404"}, {"--response", "{}", "--status", "0"}, {"--response", "{}", "--status", ""},
+			{"--response", ""},
+			{"--response", " "},
+			{"--response", "{"},
+			{"--status", "201"},
+			{"--response", "{}", "--status", "404"},
+			{"--response", "{}", "--status", "0"},
+			{"--response", "{}", "--status", ""},
 		} {
 			d.ctl(exitUsage, command, flags...)
 		}
@@ -148,6 +154,48 @@ func TestDoubtedResponseIsNoLack(t *testing.T) {
 	answer := d.call("odd-1")
 	require.NotContains(t, d.ctl(exitOK, "confirm odd-1"+byAda), "no response")
 	require.Equal(t, answer, d.call("odd-1"))
+}
+
+func TestResponseForCall(t *testing.T) {
+	t.Parallel()
+	d := newHelpDesk(t, receipt.Contract{})
+	var body []byte
+	call := func() error {
+		return d.worker.Call(t.Context(), "lost-1", "file", intent.Match("desk", "POST /tickets/{id}"), func(ctx context.Context) error {
+			req, err := http.NewRequestWithContext(ctx, http.MethodPost, d.url+"/tickets/lost-1", strings.NewReader("{}"))
+			require.NoError(t, err)
+			resp, err := d.worker.Client().Do(req)
+			if err != nil {
+				return err
+			}
+			defer resp.Body.Close()
+			body, err = io.ReadAll(resp.Body)
+			return err
+		})
+	}
+
+	require.Error(t, call())
+	require.Contains(t, d.page("/job?id=lost-1"), `name="response"`)
+	require.Contains(t, d.ctl(exitOK, "confirm lost-1"+byAda), "intentctl report succeeded lost-1 file")
+	require.ErrorIs(t, call(), receipt.ErrNoBody)
+
+	d.ctl(exitOK, `report succeeded lost-1 file --by ada --response {"id":7}`)
+	require.NoError(t, call())
+	require.JSONEq(t, `{"id":7}`, string(body))
+}
+
+func TestErasureRemovesSuppliedResponse(t *testing.T) {
+	t.Parallel()
+	d := newHelpDesk(t, receipt.Contract{})
+	d.call("lost-1")
+	d.ctl(exitOK, `confirm lost-1 --response "T-4711"`+byAda)
+	d.ctl(exitOK, `report succeeded lost-1 --by ada --response "T-4712"`)
+	require.NoError(t, backdate(d.path))
+	d.ctl(exitOK, "erase lost-1 --yes")
+
+	require.NotContains(t, d.ctl(exitOK, "trace lost-1 --json"), "T-471")
+	require.NotContains(t, d.ctl(exitOK, "trace lost-1"), "--response")
+	require.Contains(t, d.ctl(exitFailure, "report succeeded lost-1 --by ada --response {}"), "erased")
 }
 
 func TestConsoleTakesResponse(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 	"github.com/intentlog/intentlog/receipt"
 )
 
-var promise = regexp.MustCompile(`A worker (sends|will try)|will retry|retry where that is safe\.|then sent|is sent again|wait for it to be sent|Try now|left to the workers|releases [1-9]`)
+var promise = regexp.MustCompile(`A worker (sends the|will try)|will retry|retry where that is safe\.|then sent|is sent again|wait for it to be sent|Try now|left to the workers|releases [1-9]`)
 
 // leavesToCall checks that each text says who sends a wrapped request, and promises nothing else.
 func leavesToCall(t *testing.T, texts ...string) {
