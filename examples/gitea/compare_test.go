@@ -114,7 +114,8 @@ func measure(t *testing.T, program string, f faults) string {
 	return fmt.Sprintf("%d | %d | %d", duplicates, lost, len(reviews))
 }
 
-// runCompared runs one of the four programs. It returns nil when nothing is left to do.
+// runCompared runs one of the four programs, or the wrapped worker. It returns nil when nothing is
+// left to do.
 func runCompared(program, file string, jobs []string) error {
 	t := &tracker{url: os.Getenv("GITEA_URL"), repo: os.Getenv("GITEA_REPO"), token: os.Getenv("GITEA_TOKEN"), bot: "bot"}
 	switch program {
@@ -122,6 +123,8 @@ func runCompared(program, file string, jobs []string) error {
 		return runLoop(context.Background(), t, file, jobs)
 	case "worker":
 		return runWorker(context.Background(), t, file, jobs)
+	case "wrapped":
+		return runWrapped(context.Background(), t, file, jobs)
 	}
 	return runBaseline(context.Background(), t, file, jobs, program == "search")
 }

@@ -58,7 +58,7 @@ type trial struct {
 
 func newTrial(t *testing.T, gitea *server, f faults) *trial {
 	tr := &trial{faults: f, t: t, gitea: gitea, posts: map[int]int{}}
-	tr.repo = gitea.newTracker(t, "tickets").repo
+	tr.repo = gitea.newTracker(t, strings.ReplaceAll(t.Name(), "/", "-")).repo
 	tr.file = filepath.Join(t.TempDir(), "progress")
 	for job := range f.jobs {
 		tr.names = append(tr.names, fmt.Sprint("ticket-", job))
