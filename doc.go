@@ -9,7 +9,11 @@
 //   - After a crash or a lost response, [github.com/intentlog/intentlog/recovery.Recover] reads
 //     that log, asks the service what happened, and decides what to do.
 //
-// The example calls these parts, and [github.com/intentlog/intentlog/recovery.Run] keeps recovering
+// To protect a program that you already have, wrap its HTTP client with
+// [github.com/intentlog/intentlog/worker.Worker.Wrap], and give each write an ID with
+// [github.com/intentlog/intentlog/worker.WithID]. The rest of its code stays as it is.
+//
+// The example calls the parts, and [github.com/intentlog/intentlog/recovery.Run] keeps recovering
 // for as long as your program runs. For rate limits, SDKs and jobs of several steps, use a Worker
 // from package [github.com/intentlog/intentlog/worker]. This package defines what the two share:
 // the errors that report an outcome, and the [Target] that describes a service. The [guides]

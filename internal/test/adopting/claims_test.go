@@ -16,7 +16,7 @@ import (
 	"github.com/intentlog/intentlog/store"
 )
 
-// This file contains the code of docs/adopting.md.
+// This file contains the code of docs/http-clients.md.
 
 type billing struct {
 	url    string
