@@ -93,6 +93,7 @@ installs:
 slow-modules:
 	.ci/tidy $(slow_modules)
 	@$(call each,$(slow_modules),go test -tags disable_grpc_modules -timeout 30m ./...)
+	go -C internal/test/sdktest test -race ./wrapped
 	go -C internal/test/drivertest test -tags intentlog_nosqlitedriver ./...
 
 # Tests the older release of Fluss, and other versions of PostgreSQL.

@@ -42,6 +42,8 @@ type Target struct {
 	// Content-Type, the action is held without being sent. After a 401, a Worker calls Auth again
 	// and retries once.
 	//
+	// A request through Worker.Wrap keeps its own credentials, and Auth serves only its lookups.
+	//
 	// With Worker.Call, Auth replaces the SDK's credential in the action's request, but the SDK's
 	// unrecorded requests, such as reads, keep their own Authorization header. So give the SDK and
 	// Auth the same credential. If that differs between tenants, give each tenant its own target.

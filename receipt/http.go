@@ -138,8 +138,8 @@ type HTTP struct {
 	// example, Stripe's webhook for a refund carries the same Refund that the request returns.
 	// PayPal's webhook for a captured order carries the capture, but the request returns the order.
 	//
-	// Only Worker.Call and the proxy use it. If it is nil or returns false, the action is still
-	// confirmed, but Call returns [ErrNoBody].
+	// Only Worker.Wrap, Worker.Call and the proxy use it. If it is nil or returns false, the action
+	// is still confirmed, but the call gets [ErrNoBody].
 	ObjectIsResponse func(r Request, object []byte) bool
 
 	// NoEffect lists the patterns of requests that have no effect even though their method suggests
@@ -167,8 +167,9 @@ type HTTP struct {
 	// They are never recorded, so Target.Auth must add them to each request; see
 	// intentlog.BodyField.
 	//
-	// Worker.Call removes these fields from an SDK's form, or from the top level of its JSON
-	// object, before it records the request. Any other request that contains one is refused.
+	// Worker.Wrap and Worker.Call remove these fields from a form, or from the top level of a JSON
+	// object, before they record the request, so their values are never compared. Any other request
+	// that contains one is refused.
 	//
 	// Requests that are enqueued without the contract (through a store, by SQL, or by a worker that
 	// lacks the target) can't be checked. If a successful response repeats one of these fields, it

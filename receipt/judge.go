@@ -125,7 +125,7 @@ func (c Contract) judgeStatus(r Request, resp Response) error {
 		return nil
 	case slices.Contains(c.HTTP.FinalStatuses, status):
 		return statusError(resp, ErrRejected)
-	case status == http.StatusTemporaryRedirect || status == http.StatusPermanentRedirect:
+	case headers.RepeatsRequest(status):
 		return statusError(resp, ErrRedirect, ReasonUnexpectedResponse)
 	case status == http.StatusConflict && c.EndpointOf(r.Intent).KeyTTL > 0:
 		// This is the usual response to a key whose first request is still in progress.
@@ -254,7 +254,7 @@ type messageError struct {
 func (e *messageError) Error() string { return e.text }
 func (e *messageError) Unwrap() error { return e.kind }
 
-// recordedHeaders lists the response headers to record. Headers that end in "-Id" or contain
+// recordedHeaders lists the response headers to record. Headers that name an ID or contain
 // "Error" are recorded too: AWS and Azure clients read the error code from them.
 var recordedHeaders = []string{
 	"Azure-Asyncoperation", "Operation-Location", // clients poll these URLs
@@ -267,7 +267,7 @@ func (h HTTP) recordable(resp Response) Response {
 	kept := http.Header{}
 	for name, values := range resp.Header {
 		name = http.CanonicalHeaderKey(name)
-		common := strings.HasSuffix(name, "-Id") || strings.Contains(name, "Error") || slices.Contains(recordedHeaders, name)
+		common := strings.HasSuffix(name, "-Id") || strings.HasSuffix(name, "-Requestid") || strings.Contains(name, "Error") || slices.Contains(recordedHeaders, name)
 		if (common || headers.Contains(h.KeepHeaders, name)) && !headers.Secret(name) {
 			kept[name] = append(kept[name], values...)
 		}

@@ -53,7 +53,8 @@ type Response struct {
 }
 
 // ErrNoBody reports that an action took effect, but that the body of its response isn't available.
-// Calling again won't help. Use the receipt's Reference to fetch the details from the service.
+// Use the receipt's Reference to fetch the details from the service. Calling again helps only after
+// an operator has supplied the response.
 var ErrNoBody = errors.New("the receipt has no body")
 
 // As decodes the JSON body of a receipt into a T. It is designed to wrap a call of Worker.Do or

@@ -39,7 +39,8 @@ type Request struct {
 
 	// MayHaveArrived reports whether the service may have processed a request of this action. It is
 	// false only if the log proves otherwise. While a request is being sent or judged, it refers to
-	// the earlier requests.
+	// the earlier requests, including any that a wrapped program may have sent under its own key
+	// before it used the log.
 	MayHaveArrived bool `json:"may_have_arrived"`
 
 	// Pending is the receipt with which the service accepted the request, if the action is or was

@@ -19,6 +19,17 @@ func (j *journal) isOtherSending(a *history.Action) bool {
 // intervene reads a recorded action, asks choose what to do, and records that step. If the job
 // changes in between, it starts over. It sends no request, so its claim names no worker.
 func (e *Engine) intervene(ctx context.Context, job, name string, choose func(*resolver, *history.Action) (decide.Step, error)) (Outcome, error) {
+	return e.updateAction(ctx, job, name, func(s *resolver, a *history.Action) error {
+		step, err := choose(s, a)
+		if err != nil || step.Verb == decide.Done {
+			return err
+		}
+		return s.appendStep(ctx, history.Claim{}, s.eventsOf(a, step))
+	})
+}
+
+// updateAction runs a transaction on a recorded action, and returns the outcome after it.
+func (e *Engine) updateAction(ctx context.Context, job, name string, try func(*resolver, *history.Action) error) (Outcome, error) {
 	if err := checkNames(job, name); err != nil {
 		return Outcome{}, err
 	}
@@ -30,14 +41,7 @@ func (e *Engine) intervene(ctx context.Context, job, name string, choose func(*r
 		if a == nil {
 			return intentlog.ErrNotRecorded
 		}
-
-		s := j.resolverOf(a)
-		step, err := choose(s, a)
-		if err != nil || step.Verb == decide.Done {
-			return err
-		}
-
-		return s.appendStep(ctx, history.Claim{}, s.eventsOf(a, step))
+		return try(j.resolverOf(a), a)
 	})
 	if err != nil {
 		return Outcome{}, actionError(id, err)

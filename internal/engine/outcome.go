@@ -35,6 +35,7 @@ type Outcome struct {
 
 	Wrapped  bool              // only a call through Worker.Wrap sends the action
 	Answer   history.Answer    // see [history.Action]
+	Earlier  *receipt.Response // for a confirmed action; see [history.Action.EarlierResponse]
 	Supplied *receipt.Response // an operator's stand-in for a lost response, or nil
 
 	HoldID          string    // empty unless an operator can decide
@@ -112,6 +113,7 @@ func recordedWith(j *history.Job, a *history.Action, req history.Request, own *r
 		out.Since = time.UnixMilli(a.AcceptedMS)
 	case history.Confirmed:
 		out.Decision = decide.Confirm
+		out.Earlier = a.EarlierResponse()
 		out.Receipt = own
 		if own == nil {
 			out.Receipt = a.Confirmation(r.Key)

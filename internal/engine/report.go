@@ -9,7 +9,6 @@ import (
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/internal/decide"
 	"github.com/intentlog/intentlog/internal/history"
-	"github.com/intentlog/intentlog/internal/ids"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
 )
@@ -86,26 +85,12 @@ func (e *Engine) ReportAs(ctx context.Context, job, name string, outcome error, 
 // ReportResponse is like ReportAs for a success, and saves a response in place of one that was lost.
 // The action may already be confirmed. If the response can't be saved, nothing is recorded.
 func (e *Engine) ReportResponse(ctx context.Context, job, name string, resp *history.ResponseDoc, reference, by string) (Outcome, error) {
-	if err := errors.Join(checkNames(job, name), history.CheckOperator(by), history.CheckReference(reference)); err != nil {
+	if err := errors.Join(history.CheckOperator(by), history.CheckReference(reference)); err != nil {
 		return Outcome{}, err
 	}
-
-	j := e.newJournal(job)
-	id := ids.Action(job, name)
-	err := j.update(ctx, func() error {
-		a := j.state.Action(id)
-		switch {
-		case a == nil:
-			return intentlog.ErrNotRecorded
-		case j.madeClaim(): // An unacknowledged append was stored after all.
-			return nil
-		}
-		return j.resolverOf(a).supply(ctx, a, resp, &receipt.Receipt{Reference: reference, By: by})
+	return e.updateAction(ctx, job, name, func(s *resolver, a *history.Action) error {
+		return s.supply(ctx, a, resp, &receipt.Receipt{Reference: reference, By: by})
 	})
-	if err != nil {
-		return Outcome{}, actionError(id, err)
-	}
-	return Recorded(j.state, j.state.Action(id)), nil
 }
 
 // supply records an operator's report of a success, together with its response.

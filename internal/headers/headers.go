@@ -184,3 +184,9 @@ func Contains(names []string, name string) bool {
 func RefusesCredentials(status int) bool {
 	return status == http.StatusUnauthorized || status == http.StatusForbidden || status == http.StatusProxyAuthRequired
 }
+
+// RepeatsRequest reports whether a status is a redirect that makes a client send the same write to
+// another URL.
+func RepeatsRequest(status int) bool {
+	return status == http.StatusTemporaryRedirect || status == http.StatusPermanentRedirect
+}

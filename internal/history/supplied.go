@@ -45,7 +45,7 @@ func (a *Action) CheckSupply() error {
 	switch {
 	case a.Erased:
 		return errors.New("the job's data is erased, so no response can be saved for it")
-	case a.HasOwnResponse():
+	case a.HasOwnResponse() || a.acceptedResponse() != nil:
 		return errors.New("the service's own response is recorded, and is never replaced")
 	}
 	return nil

@@ -2,7 +2,6 @@ package httpbody
 
 import (
 	"bytes"
-	"cmp"
 	"encoding/json/jsontext"
 	"io"
 	"mime"
@@ -37,7 +36,7 @@ func PasswordField(header http.Header, body []byte) string {
 	}
 
 	// Clients often leave out the type of a form, or give a wrong one. Prose has spaces.
-	if IsForm(header.Get("Content-Type")) || (!isDocument(body) && !bytes.ContainsRune(body, ' ')) {
+	if IsForm(header.Get("Content-Type")) || (!beginsWith(body, "{[<") && !bytes.ContainsRune(body, ' ')) {
 		return passwordInForm(body)
 	}
 	return ""
@@ -45,13 +44,18 @@ func PasswordField(header http.Header, body []byte) string {
 
 // isPasswordName reports whether the letters of a text end in one of passwordEndings.
 func isPasswordName(text []byte) bool {
+	isLetter := func(c byte) bool { return 'a' <= c|0x20 && c|0x20 <= 'z' }
+	last := len(text) - 1
+	for last >= 0 && !isLetter(text[last]) {
+		last--
+	}
+
 	for _, ending := range passwordEndings {
 		left := len(ending)
-		for i := len(text) - 1; i >= 0 && left > 0; i-- {
-			c := text[i] | 0x20
-			if c == ending[left-1] {
+		for i := last; i >= 0 && left > 0; i-- {
+			if text[i]|0x20 == ending[left-1] {
 				left--
-			} else if 'a' <= c && c <= 'z' {
+			} else if isLetter(text[i]) {
 				break
 			}
 		}
@@ -62,55 +66,62 @@ func isPasswordName(text []byte) bool {
 	return false
 }
 
-func isDocument(body []byte) bool {
+// beginsWith reports whether a document begins with one of some characters.
+func beginsWith(body []byte, characters string) bool {
 	body = bytes.TrimSpace(WithoutBOM(body))
-	return len(body) > 0 && strings.IndexByte("{[<", body[0]) >= 0
+	return len(body) > 0 && strings.IndexByte(characters, body[0]) >= 0
 }
 
 // passwordInDocument searches JSON or XML. Either may be the value of another field.
 func passwordInDocument(body []byte) string {
-	body = bytes.TrimSpace(WithoutBOM(body))
 	switch {
-	case !isDocument(body):
-		return ""
-	case body[0] == '<':
-		return cmp.Or(firstPassword(xmlElement, body), firstPassword(xmlAttribute, body))
-	case mayHavePassword(body):
-		return passwordInJSON(body)
+	case beginsWith(body, "<"):
+		return passwordInXML(body)
+	case beginsWith(body, "{[") && mayHavePassword(body):
+		return passwordInJSON(WithoutBOM(body))
 	}
 	return ""
 }
 
 // mayHavePassword rules out most JSON without parsing it, which would double the time of a call
-// with a large body. A name precedes a colon, unless it is escaped or in XML.
+// with a large body. A name is what precedes a colon, unless it has an escaped letter.
 func mayHavePassword(text []byte) bool {
-	if bytes.Contains(text, []byte(`\u00`)) || bytes.IndexByte(text, '<') >= 0 {
-		return true
-	}
-
 	for before := range bytes.SplitSeq(text, []byte(":")) {
 		if isPasswordName(before) {
+			return true
+		}
+	}
+	for after := range bytes.SplitSeq(text, []byte(`\u00`)) {
+		if len(after) > 0 && '4' <= after[0] && after[0] <= '7' {
 			return true
 		}
 	}
 	return false
 }
 
-// Each of these captures the name of a field that has a text.
-var (
-	xmlElement      = regexp.MustCompile(`<([\w.:-]+)[^<>]*>\s*(?:<!\[CDATA\[|[^<\s])`)
-	xmlAttribute    = regexp.MustCompile(`\s([\w.:-]+)=["'][^"']`)
-	graphQLArgument = regexp.MustCompile(`(\w+)\s*:\s*"[^"]`)
-)
+// passwordInXML searches elements and attributes. It doesn't need the XML to be well-formed.
+func passwordInXML(body []byte) string {
+	for piece := range bytes.SplitSeq(bytes.ReplaceAll(body, []byte("<![CDATA["), nil), []byte("<")) {
+		tag, text, _ := bytes.Cut(piece, []byte(">"))
+		if bytes.HasPrefix(tag, []byte("/")) || bytes.HasSuffix(tag, []byte("/")) {
+			text = nil
+		}
 
-func firstPassword(field *regexp.Regexp, text []byte) string {
-	for _, match := range field.FindAllSubmatch(text, -1) {
-		if isPasswordName(match[1]) {
-			return string(match[1])
+		for word := range bytes.FieldsSeq(tag) {
+			name, value, isAttribute := bytes.Cut(word, []byte("="))
+			if !isAttribute {
+				value = text
+			}
+			if isPasswordName(name) && len(bytes.Trim(value, "\"'/ \t\r\n")) > 0 {
+				return string(name)
+			}
 		}
 	}
 	return ""
 }
+
+// graphQLArgument captures the name of an argument that is a text.
+var graphQLArgument = regexp.MustCompile(`(\w+)\s*:\s*"[^"]`)
 
 // passwordInJSON searches one JSON value, or several on their own lines.
 func passwordInJSON(text []byte) string {
@@ -138,7 +149,7 @@ func passwordInJSON(text []byte) string {
 			name, _ = jsontext.AppendUnquote(name[:0], quoted) // Invalid UTF-8 is replaced.
 		case len(quoted) > len(`""`) && isPasswordName(name):
 			return string(name)
-		case isDocument(quoted[1:]) || string(name) == "query":
+		case beginsWith(quoted[1:], "{[") || string(name) == "query":
 			value, _ = jsontext.AppendUnquote(value[:0], quoted)
 			if found := passwordInValue(string(name), value); found != "" {
 				return found
@@ -156,7 +167,12 @@ func passwordInValue(name string, value []byte) string {
 	if found := passwordInDocument(value); found != "" || name != "query" {
 		return found
 	}
-	return firstPassword(graphQLArgument, value)
+	for _, match := range graphQLArgument.FindAllSubmatch(value, -1) {
+		if isPasswordName(match[1]) {
+			return string(match[1])
+		}
+	}
+	return ""
 }
 
 func passwordInForm(body []byte) string {

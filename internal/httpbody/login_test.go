@@ -34,6 +34,7 @@ func TestPasswordField(t *testing.T) {
 		{"", "user=a&pwd=x", "pwd"},
 		{parts, part("Password", "x"), "Password"},
 		{"text/xml", `<a><wsse:Password Type="t">x</wsse:Password></a>`, "wsse:Password"},
+		{"text/xml", `<a><pwd><![CDATA[x]]></pwd></a>`, "pwd"},
 		{"text/xml", `<login user="a" password="x"/>`, "password"},
 		{"text/xml", `<login password="x">a</login>`, "password"},
 

@@ -11,6 +11,7 @@ import (
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/internal/decide"
 	"github.com/intentlog/intentlog/internal/engine"
+	"github.com/intentlog/intentlog/internal/headers"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/httpcall"
 	"github.com/intentlog/intentlog/internal/safelog"
@@ -53,16 +54,8 @@ func replayWrapped(req *http.Request, s *httpcall.Service, out engine.Outcome) (
 	if problem == "" {
 		return toHTTP(req, recorded), nil
 	}
-
-	// The service may have answered before the action was confirmed.
-	isWhole := func(resp receipt.Response) bool {
-		return resp.StatusCode != 0 && resp.StatusCode < http.StatusBadRequest && !isRepeatingRedirect(resp.StatusCode) && !resp.Indirect && !resp.BodyOmitted
-	}
-	if accepted := out.Request.Pending; accepted != nil && isWhole(accepted.Response) {
-		return toHTTP(req, accepted.Response), nil
-	}
-	if doubted, _ := out.Answer.Response(); out.By != "" && isWhole(doubted) {
-		return toHTTP(req, doubted), nil
+	if out.Earlier != nil {
+		return toHTTP(req, *out.Earlier), nil
 	}
 
 	// Some clients ignore a body that they can't read, and would go on with an empty result.
@@ -90,16 +83,10 @@ func failureToShow(out engine.Outcome) (_ receipt.Response, ok bool) {
 	case out.Status == history.Rejected:
 		isTemporary := status == http.StatusUnauthorized || status == http.StatusRequestTimeout || status == http.StatusTooManyRequests
 		return last, status/100 == 4 && !isTemporary
-	case out.Status != history.Held && out.Status != history.Abandoned, status == 0, isRepeatingRedirect(status):
+	case out.Status != history.Held && out.Status != history.Abandoned, status == 0, headers.RepeatsRequest(status):
 		return last, false
 	}
 	return last, !out.Answer.OthersMayHaveArrived || !isRefusal(last, out.Answer.Reason)
-}
-
-// isRepeatingRedirect reports whether a status makes an http.Client send the same write to another
-// URL.
-func isRepeatingRedirect(status int) bool {
-	return status == http.StatusTemporaryRedirect || status == http.StatusPermanentRedirect
 }
 
 // isRefusal reports whether a program would conclude from a response that its write has no effect.

@@ -26,8 +26,9 @@ import (
 //
 // An SDK's requests that get or list queues and their attributes have no effect and are not
 // recorded. ReceiveMessage and DeleteMessage do have an effect, so consume messages with a separate
-// client. A batch that partly fails is held for manual review. A request to a queue that you may
-// not use, or whose encryption key is unavailable, is held with [receipt.ReasonForbidden].
+// client, or through Worker.Wrap without an ID. A batch that partly fails is held for manual review.
+// A request to a queue that you may not use, or whose encryption key is unavailable, is held with
+// [receipt.ReasonForbidden].
 //
 // Source: https://docs.aws.amazon.com/AWSSimpleQueueService/latest/APIReference/.
 //

@@ -21,7 +21,8 @@ import (
 //
 // Stripe keeps the idempotency key of a POST for 24 hours and replays its response, even a decline.
 // DELETE requests are not deduplicated. If an action's first request gets a replayed response,
-// something else has used its key, and the action is held as a conflict.
+// something else has used its key, and the action is held as a conflict. Through Worker.Wrap, the
+// key is the program's own, so the replay is the answer.
 //
 // Stripe replays a 500 too. Such an action stays on hold, without asking for a review, until its
 // key is about to expire. To settle it sooner, report the payment's webhook, or check with Stripe

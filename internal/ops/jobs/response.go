@@ -1,8 +1,6 @@
 package jobs
 
 import (
-	"net/http"
-
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
@@ -20,35 +18,10 @@ func (a *Action) LacksResponse() bool {
 	if !a.TakesResponse() || a.SuppliedResponse() != nil {
 		return false
 	}
-	if len(responseIn(a.Receipt).Body) > 0 {
+	if found, err := history.ParseReceipt(a.Receipt, ""); err == nil && len(found.Body) > 0 {
 		return false // It is an object from a lookup or a webhook. Only the contract knows whether that will do.
 	}
-	if !a.Wrapped {
-		return true
-	}
-
-	// A wrapped program also gets what the service had answered before the action was confirmed.
-	doubted, _ := a.Answer.Response() // validated when the history was read
-	isByOperator := a.Status != history.Confirmed || a.By != ""
-	return !isReplayable(responseIn(a.Accepted)) && (!isByOperator || !isReplayable(doubted))
-}
-
-// responseIn returns the response in a recorded receipt, which may be empty.
-func responseIn(detail string) receipt.Response {
-	if r, err := history.ParseReceipt(detail, ""); err == nil {
-		return r.Response
-	}
-	return receipt.Response{}
-}
-
-// isReplayable must agree with replayWrapped in package sdkcall.
-func isReplayable(resp receipt.Response) bool {
-	switch status := resp.StatusCode; {
-	case status == http.StatusTemporaryRedirect, status == http.StatusPermanentRedirect:
-		return false
-	default:
-		return status != 0 && status < http.StatusBadRequest && !resp.Indirect && !resp.BodyOmitted
-	}
+	return a.EarlierResponse() == nil
 }
 
 // SuppliedIn returns the response that an operator has supplied with an event, or nil.

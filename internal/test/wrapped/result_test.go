@@ -160,6 +160,7 @@ func TestPendingResponseOutlastsItsWebhook(t *testing.T) {
 		w.deliver()
 		if w.worker != nil {
 			require.NoError(w, w.worker.Report(w.Context(), job, "call", []byte(`{"id":"t1","state":"done"}`)))
+			require.ErrorContains(w, w.report("{}"), "never replaced")
 		}
 		w.deliver()
 	})
