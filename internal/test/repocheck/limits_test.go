@@ -45,6 +45,7 @@ var limitSources = []struct {
 	{"what that default adds", "recovery", "forReadyAndLog = %"},
 	{"`recovery.Options.Interval`", "recovery", "cmp.Or(opts.Interval, %"},
 	{"until a hold is", "recovery", "stalledAfter = %"},
+	{"until `OnHold` reports a wrapped", "internal/runner", "mayResolve { grace = %"},
 	{"until `recovery.Run` logs", "recovery", "hangsAfter = %"},
 	{"the longest backoff of `Recover`", "internal/engine", "lastRetryWait = %"},
 	{"`Contract.PendingLimit`", "internal/engine", "defaultPendingLimit = %"},
@@ -67,6 +68,7 @@ var limitSources = []struct {
 	{"`Target.MaxSends`", "internal/engine", "defaultMaxSends = %"},
 	{"`Target.Parallel`", "internal/limit", "defaultParallel = %"},
 	{"`Target.BreakerThreshold`", "internal/limit", "defaultThreshold = %"},
+	{"holds of a wrapped call", "internal/decide", "freeHolds = %"},
 	{"lookups that `Recover`", "recovery", "maxLookups = %"},
 }
 
