@@ -14,8 +14,8 @@ import (
 // This file recognizes a login by the names of its fields.
 
 // passwordEndings end the names of fields that hold a password or a key, once those names are in
-// lowercase and have only their letters left.
-var passwordEndings = []string{"password", "passwd", "passphrase", "pwd", "secret", "apikey", "refreshtoken"}
+// lowercase and have only their letters left. The last marks a request for a token.
+var passwordEndings = []string{"password", "passwd", "passphrase", "pwd", "secret", "apikey", "refreshtoken", "granttype"}
 
 // PasswordField returns the name of a text field that appears to hold a password, at any depth, or
 // "" if there is none. An empty field doesn't count, because typed clients send the ones that they
@@ -23,7 +23,8 @@ var passwordEndings = []string{"password", "passwd", "passphrase", "pwd", "secre
 func PasswordField(header http.Header, body []byte) string {
 	if codings := Codings(header); len(codings) > 0 {
 		const maxDecoded = 16 << 20
-		if plain, err := Decode(bytes.NewReader(body), codings); err == nil {
+		plain, err := Decode(bytes.NewReader(body), codings)
+		if err == nil {
 			body, _ = io.ReadAll(io.LimitReader(plain, maxDecoded)) // The start of it may be enough.
 		}
 	}

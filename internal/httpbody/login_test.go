@@ -20,6 +20,7 @@ func TestPasswordField(t *testing.T) {
 		{json, `{"password":"x"}`, "password"},
 		{json, "\ufeff" + ` {"a":[1,{"b":{"clientSecret":"x"}}]}`, "clientSecret"},
 		{json, `{"X-API-KEY":"x"}`, "X-API-KEY"},
+		{json, `{"grant_type":"client_credentials"}`, "grant_type"},
 		{json, `{"refreshToken":"x"}`, "refreshToken"},
 		{json, `{"pass_phrase":["x"]}`, "pass_phrase"},
 		{json, `{"p\u0077d":"x"}`, "pwd"},

@@ -226,27 +226,36 @@ func decoded(resp receipt.Response) receipt.Response {
 // idleTimer cancels a request if the service sends no data for too long, or if the whole request
 // takes too long.
 type idleTimer struct {
-	limit       time.Duration
+	limit       atomic.Int64 // a time.Duration
 	idle, total *time.Timer
 	expired     atomic.Pointer[error] // why the request was canceled
 }
 
 // startTimer starts the timer for one request. When a limit is reached, the timer calls cancel.
 func (s *Service) startTimer(forSDK bool, cancel func()) *idleTimer {
-	t := &idleTimer{limit: s.timeout(forSDK)}
-	after := func(d time.Duration, what, option string) *time.Timer {
-		return time.AfterFunc(d, func() {
-			err := fmt.Errorf("%s %v", what, d)
-			if !s.isOwnClient {
-				err = fmt.Errorf("%w; if it needs longer, raise %s, and with package recovery, check that Options.Lease covers it", err, option)
-			}
-			t.expired.CompareAndSwap(nil, &err)
-			cancel()
-		})
+	t := &idleTimer{}
+	t.limit.Store(int64(s.timeout(forSDK)))
+	expire := func(d time.Duration, what, option string) {
+		err := fmt.Errorf("%s %v", what, d)
+		if !s.isOwnClient {
+			err = fmt.Errorf("%w; if it needs longer, raise %s, and with package recovery, check that Options.Lease covers it", err, option)
+		}
+		t.expired.CompareAndSwap(nil, &err)
+		cancel()
 	}
-	t.idle = after(t.limit, "no data from the service for", "Target.Timeout")
-	t.total = after(s.MaxDuration, "the response took longer than", "Target.MaxDuration")
+	t.idle = time.AfterFunc(t.idleLimit(), func() { expire(t.idleLimit(), "no data from the service for", "Target.Timeout") })
+	t.total = time.AfterFunc(s.MaxDuration, func() { expire(s.MaxDuration, "the response took longer than", "Target.MaxDuration") })
 	return t
+}
+
+func (t *idleTimer) idleLimit() time.Duration { return time.Duration(t.limit.Load()) }
+
+// shorten lowers the idle limit, and starts it over. Another goroutine may call it.
+func (t *idleTimer) shorten(limit time.Duration) {
+	if limit < t.idleLimit() {
+		t.limit.Store(int64(limit))
+		t.reset()
+	}
 }
 
 // cause replaces context.Canceled, which the transport reports after a timeout, with an error
@@ -258,7 +267,7 @@ func (t *idleTimer) cause(err error) error {
 	return err
 }
 
-func (t *idleTimer) reset()                  { t.idle.Reset(t.limit) }
+func (t *idleTimer) reset()                  { t.idle.Reset(t.idleLimit()) }
 func (t *idleTimer) resetTo(d time.Duration) { t.idle.Reset(d) }
 func (t *idleTimer) suspend()                { t.idle.Stop() }
 

@@ -223,6 +223,11 @@ func isPlain(t http.RoundTripper) bool {
 func (s *Service) exchange(sending *wire.Sending, p *Prepared, r receipt.Request) (_ *decide.Result, location *url.URL) {
 	timer := s.startTimer(p.client != nil, sending.End)
 	defer timer.stop()
+	if p.client.IsWrapped() {
+		// A late response spares a review, so the request outlives the program's own timeout. But
+		// meanwhile it blocks the next delivery, and one of the program's connections.
+		defer context.AfterFunc(p.client.req.Context(), func() { timer.shorten(s.timeout(false)) })()
+	}
 
 	resp, err := s.Transport.RoundTrip(sending.Request())
 	if err != nil || resp == nil {

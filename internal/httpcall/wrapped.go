@@ -38,7 +38,8 @@ func (s *Service) SaveWrapped(req *http.Request, body []byte, path string) histo
 // accountWords end the names of headers that choose an account, as in Stripe-Account, X-Tenant-ID
 // and OpenAI-Organization.
 var accountWords = []string{
-	"account", "tenant", "org", "organization", "organisation", "workspace", "project", "merchant", "company", "customer",
+	"account", "tenant", "org", "organization", "workspace", "project", "merchant", "company", "customer",
+	"organisation", //nolint:misspell // Some services spell it this way.
 	"shop", "store", "site", "team", "realm", "subaccount", "behalfof", "sudo",
 }
 

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"net"
 	"net/http"
 
@@ -14,7 +13,6 @@ import (
 	"github.com/intentlog/intentlog/internal/headers"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/httpcall"
-	"github.com/intentlog/intentlog/internal/safelog"
 	"github.com/intentlog/intentlog/receipt"
 )
 
@@ -111,9 +109,8 @@ func withCause(err, cause error) error {
 
 type transportError struct{ outcome, cause error }
 
-func (e *transportError) Error() string        { return e.outcome.Error() }
-func (e *transportError) Unwrap() []error      { return []error{e.outcome, e.cause} }
-func (e *transportError) LogValue() slog.Value { return safelog.Error(e.outcome) }
+func (e *transportError) Error() string   { return e.outcome.Error() }
+func (e *transportError) Unwrap() []error { return []error{e.outcome, e.cause} }
 
 // Timeout is what the method of [net/url.Error] asks, without unwrapping.
 func (e *transportError) Timeout() bool {

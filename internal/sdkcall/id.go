@@ -93,7 +93,7 @@ func refuseLogin(header http.Header, payload []byte) error {
 	if field == "" {
 		return nil
 	}
-	return fmt.Errorf("%w: the body's field %.80q may hold a password, which can't be recorded; if the request is a login, list it in the contract's HTTP.NoEffect, "+
+	return fmt.Errorf("%w: the body's field %.80q suggests a login or a password, which can't be recorded; if the request is a login, list it in the contract's HTTP.NoEffect, "+
 		"and otherwise list the field in HTTP.SecretFields, or if it is nested, make the request without an ID", intent.ErrInvalid, field)
 }
 

@@ -217,6 +217,26 @@ func TestCallerLeavesBeforeTheConnection(t *testing.T) {
 	require.ErrorIs(t, wrapped.lastErr(), context.DeadlineExceeded)
 }
 
+func TestCallerLeavesBeforeTheResponse(t *testing.T) {
+	for delay, requests := range map[time.Duration]int{20 * time.Second: 1, 5 * time.Minute: 2} {
+		plain, wrapped := compare(t, intentlog.Target{Contract: withKeys}, func(w *world) {
+			w.next(func(resp http.ResponseWriter, r request, file func() string) {
+				filed := file()
+				time.Sleep(delay)
+				respond(200, filed)(resp, r, file)
+			})
+			w.client.Timeout = time.Second
+			w.deliver()
+			time.Sleep(31 * time.Second)
+			w.deliver()
+			time.Sleep(delay)
+		})
+		require.Equal(t, []string{"error", second}, plain.seen)
+		require.Equal(t, []string{"error", first}, wrapped.seen)
+		require.Len(t, wrapped.writes, requests)
+	}
+}
+
 func TestFirstKeyIsKept(t *testing.T) {
 	contract := withKeys
 	contract.HTTP.Key = receipt.UUIDKey(nil)
