@@ -59,8 +59,8 @@ type Target struct {
 	// error's text. That uses up neither an operator's retry nor a resend of [AtLeastOnce].
 	//
 	// Ready must be safe for concurrent use, and gets at most 10 seconds. If the process crashes or
-	// the log goes down meanwhile, the request may count as sent. With Claim.Finish, call it
-	// yourself before you send.
+	// the log goes down meanwhile, the request may count as sent, unless the check is that of
+	// recovery.Send or recovery.Record. With Claim.Finish, call it yourself before you send.
 	//
 	// See https://github.com/intentlog/intentlog/blob/main/docs/outages.md#check-that-the-service-is-up.
 	Ready func(context.Context) error

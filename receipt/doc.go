@@ -19,7 +19,7 @@
 //
 // Even the zero Contract trusts some statuses. It treats a 2xx as a success unless it looks like a
 // failure, and a 401, 407 or 429 as proof that the request wasn't processed and can be sent again.
-// A Worker also follows a 307 or 308. If your service reports errors with status 200, set
+// A Worker also follows some 307s and 308s. If your service reports errors with status 200, set
 // HTTP.ParseResponse, and if it can answer 401, 407 or 429 after doing the work, set
 // HTTP.RetryStatuses.
 //

@@ -51,7 +51,8 @@ var (
 	ErrRejected = errors.New("request was rejected")
 
 	// ErrRedirect is what [Contract.Judge] returns for status 307 or 308. A Worker follows the
-	// redirect with the same key if it stays under the target's Base. Otherwise the outcome is
+	// redirect with the same key if it leads to another path under the target's Base, and for a 307
+	// only if the path's last segment stays the same. Otherwise the outcome is
 	// unknown.
 	ErrRedirect = errors.New("request was redirected")
 )

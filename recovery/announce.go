@@ -3,10 +3,12 @@ package recovery
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"time"
 
 	"github.com/intentlog/intentlog"
+	"github.com/intentlog/intentlog/internal/decide"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/ids"
 	"github.com/intentlog/intentlog/receipt"
@@ -31,6 +33,7 @@ const (
 	stalled
 	panicked
 	tooNew
+	lookupFailed
 )
 
 // An event is something that a loop mentions once. It doesn't contain the ID of an ordinary hold,
@@ -124,6 +127,46 @@ func (l *loop) hasStalled(ctx context.Context, d Decision, now time.Time) bool {
 	isOld := now.Sub(d.Recorded) > l.targets[target].stallsAfter && now.Sub(d.plan.OperatorRetryAt) > stalledAfter
 	return isOld && !l.hasSeen(d, needsReview) && !l.hasSeen(d, stalled) &&
 		!l.engine.WasPaused(ctx, target, stalledAfter)
+}
+
+// noteLookup warns if an action's lookup has failed in two passes in a row. A pending action isn't
+// held for that, so a revoked token would otherwise go unnoticed until the action is overdue.
+func (l *loop) noteLookup(ctx context.Context, d Decision) {
+	failure := d.plan.LookupFailure
+	if d.plan.FoundNothing {
+		failure = decide.NoRecord
+	}
+
+	switch {
+	case failure == "":
+		l.forget(d, lookupFailed)
+	case l.isFirst(d, lookupFailed) && !l.isOnce: // RunOnce can't know about the pass before.
+	default:
+		l.warnHourly(ctx, "lookups are failing", d.Intent.Target, "failure", failure, "action", d.Intent.Action,
+			"hint", "check the target's credentials and its lookup")
+	}
+}
+
+// warnOfBacklog reports that a pass has left n requests of a target unsent.
+func (l *loop) warnOfBacklog(ctx context.Context, target string, n int) {
+	const hint = "fix the service or Options.Retry, and pause the target or set its Ready meanwhile, because each pass tries that many again"
+	l.failures.keep(fmt.Errorf("%d requests of target %q are left unsent, because %d in a row got no answer; %s", n, target, maxLost, hint))
+	l.warnHourly(ctx, "requests are left unsent", target, "waiting", n, "unanswered", maxLost, "hint", hint)
+}
+
+// warnHourly logs a warning, unless it has been logged for that target within the last hour.
+func (l *loop) warnHourly(ctx context.Context, message, target string, attrs ...any) {
+	key := [2]string{message, target}
+	l.mu.Lock()
+	isDue := time.Since(l.warnedAt[key]) >= time.Hour
+	if isDue {
+		l.warnedAt[key] = time.Now()
+	}
+	l.mu.Unlock()
+
+	if isDue {
+		l.logger.With("target", target).WarnContext(ctx, message, attrs...)
+	}
 }
 
 // A warning is about the whole log, and is given once.

@@ -71,9 +71,8 @@ type Options struct {
 	//
 	// It is called concurrently for different services. ctx never ends, so that a shutdown interrupts
 	// no request, and Claim.Do needs a timeout of your own. If Retry returns or panics before it has
-	// used the claim, the request counts as sent, and may need a review. An action's first panic also
-	// ends its service's retries for that pass. The text of an error that doesn't come from the claim
-	// is logged, so keep personal data out of it.
+	// used the claim, the request counts as sent, and may need a review. The text of an error that
+	// doesn't come from the claim is logged, so keep personal data out of it.
 	Retry func(context.Context, *Claim) error
 
 	// Interval is the time between the passes of Run, each of which retries a request at most once. It
@@ -95,10 +94,11 @@ type Options struct {
 	// it is called again with the same holds.
 	OnHold func(context.Context, []intentlog.Hold)
 
-	// Logger receives each decision at the level Info, rejections, pauses and unlisted targets as
-	// warnings, and failures and the holds of OnHold as errors. A failure that repeats is logged once
-	// an hour. No line has a payload or a service's message. If Logger is nil, warnings and errors go
-	// to [slog.Default].
+	// Logger receives each decision at the level Info, and the failures of the log and of Retry, and
+	// the holds of OnHold, as errors. Rejections, pauses, unlisted targets, lookups that keep failing
+	// and requests that are left unsent are warnings. A failure that repeats is logged once an hour.
+	// No line has a payload or a service's message. If Logger is nil, warnings and errors go to
+	// [slog.Default].
 	Logger *slog.Logger
 }
 

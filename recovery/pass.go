@@ -1,18 +1,15 @@
 package recovery
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"maps"
 	"runtime/debug"
-	"slices"
 	"time"
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/internal/engine"
-	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/protect"
 	"github.com/intentlog/intentlog/store"
 )
@@ -108,54 +105,40 @@ func (l *loop) recoverService(ctx context.Context, found *findings) {
 		return
 	}
 
-	// A request that always makes Retry panic must not come first in every call of RunOnce.
-	slices.SortStableFunc(decisions, func(a, b Decision) int { return cmp.Compare(a.unfinishedRetry(), b.unfinishedRetry()) })
-
-	mayRetry := true
-	for _, d := range decisions {
+	waiting := applyInTurn(decisions, func(d Decision) (_ engine.Fate, ok bool) {
 		switch {
-		case d.plan.Pause != nil, d.Kind == Retry && !mayRetry:
+		case d.plan.Pause != nil:
+			return engine.Unprocessed, true
 		case ctx.Err() != nil:
 			l.failures.add(ctx, logFailure, "", ctx.Err())
-			return
-		case l.apply(ctx, d, found.now):
-			mayRetry = false // Otherwise a broken Retry would leave the whole backlog in doubt.
+			return engine.Unprocessed, false
 		}
+		l.noteLookup(ctx, d)
+		return l.apply(ctx, d, found.now), true
+	})
+	for target, n := range waiting {
+		l.warnOfBacklog(ctx, target, n)
 	}
 }
 
-// unfinishedRetry returns the number of the action's last claim if the decision is to repeat a retry
-// that has recorded no result, and otherwise zero.
-func (d Decision) unfinishedRetry() int32 {
-	if d.Kind == Retry && d.plan.Status == history.Requested && d.MayHaveArrived && d.Attempt > 1 {
-		return d.Attempt
-	}
-	return 0
-}
-
-// apply applies a decision, and sends its request if it has one. It reports whether that has made
-// Retry panic for the first time with this action. now returns the log's time.
-func (l *loop) apply(ctx context.Context, d Decision, now func() time.Time) (isNewPanic bool) {
+// apply applies a decision, and sends its request if it has one. now returns the log's time.
+func (l *loop) apply(ctx context.Context, d Decision, now func() time.Time) engine.Fate {
 	claim, outcome := d.Apply(ctx)
 	switch {
 	case claim != nil:
-		var isRecorded bool
-		isNewPanic = l.retry(context.WithoutCancel(ctx), d, claim)
-		isRecorded, outcome = claim.claim.Result()
-		if !isRecorded {
-			return isNewPanic
+		l.retry(context.WithoutCancel(ctx), d, claim)
+		if isRecorded, outcome := claim.claim.Result(); isRecorded {
+			l.announce(ctx, d, outcome, true, now())
 		}
+		return claim.claim.Fate()
 	case errors.Is(outcome, store.ErrConflict): // Another process was faster, or the next pass will decide again.
-		return false
 	case isOutcome(outcome):
 		l.failures.end(ctx, applyFailure, d.Intent.Action)
+		l.announce(ctx, d, outcome, false, now())
 	default:
 		l.failures.add(ctx, applyFailure, d.Intent.Action, outcome)
-		return false
 	}
-
-	l.announce(ctx, d, outcome, claim != nil, now())
-	return isNewPanic
+	return engine.Unprocessed
 }
 
 // isOutcome reports whether an error describes the state of an action, and not a failure to get one.
@@ -167,7 +150,7 @@ func isOutcome(err error) bool {
 
 // retry passes a claim to the user's function, and notes if that fails. The claim is never given
 // back, because the function may have sent its request by any means.
-func (l *loop) retry(ctx context.Context, d Decision, claim *Claim) (isNewPanic bool) {
+func (l *loop) retry(ctx context.Context, d Decision, claim *Claim) {
 	action := d.Intent.Action
 	defer l.failures.watch(ctx, "Retry", max(hangsAfter, l.opts.Lease), "action", action)()
 
@@ -193,17 +176,16 @@ func (l *loop) retry(ctx context.Context, d Decision, claim *Claim) (isNewPanic 
 	case stack != nil && l.isFirst(d, panicked):
 		l.logger.ErrorContext(ctx, "Retry panicked", "action", action, "error", err, "stack", string(stack))
 		l.failures.keep(fmt.Errorf("retry of %q: %w", action, err))
-		return true
+		return
 	case !isOutcome(err):
 	case !isRecorded:
 		err = errors.New("Options.Retry has returned before a result was recorded, so the request counts as sent; " +
 			"call Claim.Send, Claim.Do or Claim.Finish, and return its error")
 	default:
 		l.failures.end(ctx, retryFailure, action)
-		return false
+		return
 	}
 	l.failures.add(ctx, retryFailure, action, err)
-	return false
 }
 
 // refusalIn returns why a claim has refused to send what it was given, or nil.

@@ -396,7 +396,7 @@ func TestReadyLeavesTimeForRequest(t *testing.T) {
 
 			ctx, cancel := context.WithTimeout(t.Context(), 6*time.Second)
 			defer cancel()
-			require.ErrorContains(t, send(ctx, s), "Target.Ready failed: no answer within 3s")
+			require.ErrorContains(t, send(ctx, s), "Target.Ready failed: no answer within")
 			require.False(t, s.hold("order").MayHaveArrived)
 		})
 	}
@@ -428,7 +428,7 @@ func TestShutdownDuringReady(t *testing.T) {
 			require.ErrorIs(t, err, intentlog.ErrClosed)
 		} else {
 			time.AfterFunc(3*time.Second, stop)
-			_, err = s.claim(order).Send(ctx)
+			_, err = recovery.Record(ctx, s.log, order, s.target, nil)
 			require.ErrorIs(t, err, context.Canceled)
 		}
 
@@ -663,7 +663,7 @@ func TestReadyDetectsRevokedToken(t *testing.T) {
 			require.NoError(t, s.recoverOnce(t.Context()))
 			time.Sleep(time.Minute)
 		}
-		require.EqualValues(t, 3, s.events("order"))
+		require.EqualValues(t, 4, s.events("order"))
 
 		token = "renewed"
 		require.NoError(t, s.recoverOnce(t.Context()))

@@ -60,11 +60,15 @@ func Send(ctx context.Context, log store.Store, in intent.Intent, target intentl
 // Unless you need the claim, use [Send]. Canceling Record or the claim's request can leave the
 // outcome unknown, so check that ctx hasn't ended, and then detach it with [context.WithoutCancel].
 //
+// If the target has Ready, Record calls it between writing the intent and claiming it, which costs
+// one more commit. A crash during the check then leaves the request to recovery, and not in doubt.
+// [Claim.Send] and [Claim.Do] use its result for one second, and check again after that.
+//
 // A nil error means that the intent is durably recorded, and that you should send the request now.
 // After an error, don't send it:
 //
 //   - If the action is already recorded, a [*RecordedError] holds its outcome, even if it
-//     succeeded.
+//     succeeded. The same goes for one that recovery has taken during the target's Ready.
 //   - If it is recorded with a different request, the error matches [intentlog.ErrMismatch].
 //   - If an earlier action of the job is still open, the error is that action's
 //     [intentlog.HeldError] or [intentlog.PendingError], with Waiting set.

@@ -32,6 +32,10 @@ import (
 // Each service gets one retry at a time, and one that hangs delays no other service. Targets belong
 // to the same service if their Base has the same host and port or, without a Base, if their names
 // are the same up to the first / or :. A service that is still busy is left out of the next pass.
+//
+// If five of a target's unsent requests in a row get no answer, the others wait for the next pass,
+// so that an outage doesn't turn them all into reviews. A request never waits if it has Expires, or
+// could safely be retried for an hour.
 func Run(ctx context.Context, log store.Store, lookup ReceiptLookup, opts *Options) error {
 	opts = cmp.Or(opts, &Options{})
 	l, err := newLoop(log, lookup, opts)
@@ -58,12 +62,14 @@ func Run(ctx context.Context, log store.Store, lookup ReceiptLookup, opts *Optio
 // RunOnce makes one pass of [Run], and waits for it. Use it in a cron job or a test, or at startup
 // with [Options.Alone].
 //
-// It returns an error if the log or Retry has failed, or if ctx has ended before the pass did. A
-// hold or a rejection is no error, so nil doesn't mean that every action has taken effect. RunOnce
-// remembers nothing of earlier calls, so each one announces all holds that still need a person.
+// It returns an error if the log or Retry has failed, if it has left a target's requests waiting, or
+// if ctx has ended before the pass did. A hold or a rejection is no error, so nil doesn't mean that
+// every action has taken effect. RunOnce remembers nothing of earlier calls, so each one announces
+// all holds that still need a person.
 func RunOnce(ctx context.Context, log store.Store, lookup ReceiptLookup, opts *Options) error {
 	l, err := newLoop(log, lookup, cmp.Or(opts, &Options{}))
 	if err == nil {
+		l.isOnce = true
 		l.run(ctx, func() { l.pass(ctx) })
 		err = l.failures.err()
 	}
@@ -77,6 +83,7 @@ func RunOnce(ctx context.Context, log store.Store, lookup ReceiptLookup, opts *O
 type loop struct {
 	log      store.Store
 	opts     Options
+	isOnce   bool
 	engine   *engine.Engine
 	logger   *slog.Logger
 	targets  map[string]loopTarget // by name
@@ -86,9 +93,10 @@ type loop struct {
 
 	warned map[warning]bool // only for the goroutine that starts the passes
 
-	mu   sync.Mutex
-	busy map[string]bool           // by service
-	seen map[string]map[event]bool // by job; see [loop.isFirst]
+	mu       sync.Mutex
+	busy     map[string]bool           // by service
+	seen     map[string]map[event]bool // by job; see [loop.isFirst]
+	warnedAt map[[2]string]time.Time   // by message and target
 }
 
 // loopTarget is what a loop knows about a target, apart from what the engine does.
@@ -114,7 +122,7 @@ func newLoop(log store.Store, lookup ReceiptLookup, opts *Options) (*loop, error
 
 	l := &loop{
 		log: log, opts: *opts, engine: opts.engine(log, services), logger: safelog.New(opts.Logger), targets: map[string]loopTarget{},
-		warned: map[warning]bool{}, busy: map[string]bool{}, seen: map[string]map[event]bool{},
+		warned: map[warning]bool{}, busy: map[string]bool{}, seen: map[string]map[event]bool{}, warnedAt: map[[2]string]time.Time{},
 	}
 	l.opts.Interval = cmp.Or(opts.Interval, time.Minute)
 	l.failures = newFailures(l.logger)

@@ -969,7 +969,7 @@ func TestClientRedirect(t *testing.T) {
 		"307_same_service":  {307, "/v2/charges?a=b", []string{"/v1/charges", "/v2/charges?a=b"}},
 		"308_same_service":  {308, "/v2/charges", []string{"/v1/charges", "/v2/charges"}},
 		"307_other_service": {307, "http://127.0.0.1:1/charges", []string{"/v1/charges"}},
-		"307_loop":          {307, "/v1/charges", slices.Repeat([]string{"/v1/charges"}, 6)},
+		"307_loop":          {307, "/v1/charges", []string{"/v1/charges"}},
 		"302_login_page":    {302, "/login", []string{"/v1/charges"}},
 		"303_result":        {303, "/result", []string{"/v1/charges"}},
 	} {

@@ -347,7 +347,7 @@ func TestExpires(t *testing.T) {
 		"throttled":         {responses: responses{later, created}, expires: time.Minute, want: "expired", requests: 1},
 		"throttled_briefly": {responses: responses{reply(429, "", "Retry-After", "5"), created}, expires: time.Second, want: "expired", requests: 1},
 		"slow_token":        {responses: responses{created}, expires: time.Second, slowAuth: 2 * time.Second, want: "expired"},
-		"slow_redirect":     {responses: responses{reply(307, "", "Location", "/v2"), created}, expires: 3 * time.Second, slowAuth: 2 * time.Second, want: "expired", requests: 1},
+		"slow_redirect":     {responses: responses{reply(307, "", "Location", "/v2/payments"), created}, expires: 3 * time.Second, slowAuth: 2 * time.Second, want: "expired", requests: 1},
 		"lost/valid_key":    {responses: responses{nil, created}, expires: time.Millisecond, contract: keysForDay, want: "in doubt: expired", requests: 1},
 		"lost/repeatable":   {responses: responses{nil, created}, expires: time.Millisecond, contract: receipt.Contract{Repeatable: true}, want: "in doubt: expired", requests: 1},
 		"lost/at_least_once": {

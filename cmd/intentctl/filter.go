@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/ops/backlog"
 	"github.com/intentlog/intentlog/internal/ops/display"
 	"github.com/intentlog/intentlog/internal/ops/explain"
@@ -42,7 +43,7 @@ func (f *filter) register(cmd *cobra.Command) {
 	flags.Var(&f.since, "since", sinceUsage)
 	flags.Var(&f.older, "older", "only requests that were recorded before this age or time, which is written as for --since")
 	complete(cmd, "reason", explain.HoldReasons()...)
-	complete(cmd, "failure", jobs.FailureWords()...)
+	complete(cmd, "failure", history.FailureWords()...)
 }
 
 func (f *filter) setAuto(text string) error {

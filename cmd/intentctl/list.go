@@ -8,10 +8,10 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/ops/backlog"
 	"github.com/intentlog/intentlog/internal/ops/display"
 	"github.com/intentlog/intentlog/internal/ops/explain"
-	"github.com/intentlog/intentlog/internal/ops/jobs"
 	"github.com/intentlog/intentlog/internal/ops/payload"
 	"github.com/intentlog/intentlog/internal/ops/table"
 	"github.com/intentlog/intentlog/receipt"
@@ -57,7 +57,7 @@ func listCommand(t *tool) *cobra.Command {
 target's name before the first / or :, so the targets bank/acme and bank/zenith share a group.
 
 Each row ends with the hold's reason and its failure. The failure is an HTTP status, or one of
-` + strings.Join(jobs.FailureWords(), ", ") + `. If a request was sent several times and failed
+` + strings.Join(history.FailureWords(), ", ") + `. If a request was sent several times and failed
 in different ways, they are joined, as in 503+timeout.
 
 To support monitoring, the command exits with status 3 if:

@@ -227,7 +227,10 @@ func (e *Engine) Record(ctx context.Context, in intent.Intent, svc *Service) (_ 
 		if err := svc.checkKeyUnused(j.state, want.Request); err != nil {
 			return decide.Mark(invalidError(in.Action, err), intentlog.ErrNoEffect)
 		}
-		return actionError(in.Action, j.appendRequest(ctx, ctx, in.Target, request))
+
+		// A crash during Ready must neither lose the request nor leave it in doubt, so the check comes
+		// between the request and its claim.
+		return actionError(in.Action, j.appendRequest(ctx, ctx, in.Target, request, svc.Ready == nil))
 	})
 	if err != nil || before != nil {
 		return nil, before, err
@@ -238,6 +241,11 @@ func (e *Engine) Record(ctx context.Context, in intent.Intent, svc *Service) (_ 
 	s := j.resolverOf(j.state.Action(in.Action))
 	s.svc = svc
 	s.isRecording = true
+	s.checkBeforeClaim(ctx)
+
 	claim, err := s.applySend(ctx, store.Head{}, maxStoreCall)
+	if errors.Is(err, errOutdated) && j.state != nil { // Recovery or an operator has taken the request.
+		return nil, new(j.withPause(ctx, j.state.Action(in.Action))), nil
+	}
 	return claim, nil, err
 }

@@ -137,7 +137,7 @@ func (c *Claim) sendWithTarget(ctx context.Context) *decide.Result {
 		return decide.NotSent(receipt.ReasonUnreachable, c.cause)
 	}
 
-	if notSent := svc.checkReady(ctx); notSent != nil {
+	if notSent := c.s.checkClaimsTarget(ctx); notSent != nil {
 		return notSent
 	}
 
@@ -181,7 +181,7 @@ func (c *Claim) sendWithClient(client *http.Client, req *http.Request) *decide.R
 		return decide.NotSent(receipt.ReasonUnreachable, err)
 	}
 
-	if notSent := c.s.svc.checkReady(req.Context()); notSent != nil {
+	if notSent := c.s.checkClaimsTarget(req.Context()); notSent != nil {
 		return notSent
 	}
 	return c.sendHTTP(req.Context(), svc, outgoing)
@@ -290,6 +290,32 @@ func (c *Claim) Result() (isRecorded bool, outcome error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.isRecorded, c.outcome
+}
+
+// Fate is what has become of a claim's request.
+type Fate uint8
+
+// The fates.
+const (
+	Unprocessed Fate = iota // it wasn't sent, or was turned away
+	Lost                    // it may have arrived, and the service hasn't answered it
+	Answered                // the service has handled it, if only by refusing it
+)
+
+// Fate returns what has become of the claim's request, as far as the log knows.
+func (c *Claim) Fate() Fate {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+
+	switch {
+	case !c.isRecorded:
+		return Lost
+	case c.result.Is(decide.Unprocessed):
+		return Unprocessed
+	case !c.result.Is(decide.Unknown) || isRefusal(c.result) || c.result.Response.StatusCode == http.StatusForbidden:
+		return Answered
+	}
+	return Lost
 }
 
 // recordResult appends the request's result, or fails once ctx has ended.

@@ -143,7 +143,7 @@ func (j *journal) do(ctx context.Context, want *Request) (Outcome, error) {
 		if err := svc.checkKeyUnused(j.state, want.Request); err != nil {
 			return Outcome{}, invalidError(want.Action, err)
 		}
-		if err := j.appendRequest(ctx, uncanceled, want.Target, request); err != nil {
+		if err := j.appendRequest(ctx, uncanceled, want.Target, request, true); err != nil {
 			return Outcome{}, actionError(want.Action, err)
 		}
 		return j.doMatching(ctx, want, svc)

@@ -10,6 +10,7 @@ import (
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/internal/decide"
 	"github.com/intentlog/intentlog/internal/history"
+	"github.com/intentlog/intentlog/internal/holdlog"
 	"github.com/intentlog/intentlog/internal/ids"
 	"github.com/intentlog/intentlog/internal/limit"
 	"github.com/intentlog/intentlog/receipt"
@@ -22,6 +23,7 @@ type Outcome struct {
 	Receipt *receipt.Receipt // if the action is confirmed or pending
 	Trace   string           // traceparent of the call that recorded the action
 	sandbox history.Sandbox
+	failure string // see [history.Action.Failure]
 
 	// Why the action is held, rejected or abandoned. A confirmed action has the reason
 	// duplicate_effect, and a HoldID, while a second object awaits review.
@@ -88,7 +90,7 @@ func recordedWith(j *history.Job, a *history.Action, req history.Request, own *r
 	out := Outcome{
 		Request: requestOf(req), Status: a.Status, Trace: req.Trace, By: a.By, OperatorRetries: a.OperatorRetries,
 		Requested: time.UnixMilli(a.RequestedMS), Since: time.UnixMilli(cmp.Or(a.SettledMS, a.RequestedMS)), IsPlaceholder: a.IsPlaceholder(),
-		sandbox: a.Sandbox, Wrapped: a.Wrapped, Answer: a.Answer, Supplied: a.SuppliedResponse(),
+		sandbox: a.Sandbox, failure: a.Failure(), Wrapped: a.Wrapped, Answer: a.Answer, Supplied: a.SuppliedResponse(),
 	}
 
 	r := &out.Request
@@ -250,10 +252,12 @@ func (out Outcome) heldError() error {
 
 // Hold converts the outcome to the public description of a hold.
 func (out Outcome) Hold() intentlog.Hold {
-	return intentlog.Hold{
+	hold := intentlog.Hold{
 		Request: out.Request, ID: out.HoldID, Reason: out.Reason, Message: out.Message,
 		Since: out.Since, AutoResolves: out.AutoResolves, LaterActions: out.LaterActions,
 	}
+	holdlog.SetFailure(&hold, out.failure)
+	return hold
 }
 
 // AbandonedError adds an action ID and a message to [intentlog.ErrAbandoned].

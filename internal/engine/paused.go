@@ -69,14 +69,15 @@ func (s *resolver) giveGrantBack(ctx context.Context, a *history.Action) error {
 	return s.journal.appendUnclaimed(ctx, claim)
 }
 
-// appendRequest records a new action. If its target is paused, the call gets no grant for it.
-func (j *journal) appendRequest(ctx, uncanceled context.Context, target string, request event) error {
+// appendRequest records a new action. The call gets a grant for it if it wants one now, and the
+// target isn't paused.
+func (j *journal) appendRequest(ctx, uncanceled context.Context, target string, request event, wantsGrant bool) error {
 	switch pause, err := j.pauseOf(ctx, target); {
 	case err != nil && j.engine.interruption(ctx) == nil && j.wasAssumedWrongly(ctx):
 		return errStartOver // A repeated call needs no reading to return the recorded outcome.
 	case err != nil:
 		return err
-	case pause != nil:
+	case pause != nil || !wantsGrant:
 		return j.appendUnclaimed(uncanceled, history.Claim{Program: j.program}, request)
 	}
 	return j.append(uncanceled, j.workerClaim(), request)

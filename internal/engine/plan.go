@@ -26,8 +26,13 @@ type Plan struct {
 	// LookupFailure says how the lookup has failed, in words that can't quote the payload. It is empty
 	// if there was none, or it has answered.
 	LookupFailure string
+	// FoundNothing reports that the service doesn't know a request that it has accepted.
+	FoundNothing bool
 	// OperatorRetryAt is when an operator last asked for a retry, or the zero time.
 	OperatorRetryAt time.Time
+	// IsUnsent reports, for a retry, that no request may have arrived, or that an operator has said
+	// so. SurvivesLoss reports that it could be sent again for an hour if it were lost.
+	IsUnsent, SurvivesLoss bool
 
 	// s holds the job as it was read and the result of the lookup, for Apply. It is nil for a hold
 	// that has nothing to record, and Decide sets it to nil when it finds that out.
@@ -148,9 +153,13 @@ func (p *Plan) Decide(ctx context.Context, lookups *Lookups) {
 	p.Message = next.Message
 	switch {
 	case next.Verb == decide.Send:
+		f := s.facts(a)
 		p.Message = ""
+		p.IsUnsent = !f.MayHaveArrived() || f.Allowed()
+		p.SurvivesLoss = f.RetryableFor() >= time.Hour
 	case next.Verb == decide.Pend && s.lookup.Is(decide.Absent) && !s.lookup.MayBeBlind():
-		p.Message = withSource(history.FromLookup, decide.NoRecord) // The service should know a request that it has accepted.
+		p.FoundNothing = true
+		p.Message = withSource(history.FromLookup, decide.NoRecord)
 	case next.Verb == decide.Hold || next.Verb == decide.Pend: // A pending action has no message of its own, but shows a poll that has failed.
 		p.Message = holdMessage(holdAfter(a, next), s.lookup)
 	}

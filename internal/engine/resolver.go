@@ -60,6 +60,7 @@ type resolver struct {
 	checkedAt   time.Time      // when a check last found no pause
 	clearedAt   time.Time      // when the store confirmed the claim that last passed [resolver.checkAfterClaim]
 	isRecording bool           // the resolver belongs to [Engine.Record]
+	readiness   readiness      // what that has found out before its claim
 
 	place      Place // nil unless Run's scheduler has started the resolver
 	isAdmitted bool  // by place

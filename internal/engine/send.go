@@ -125,7 +125,7 @@ func (s *resolver) outgoing(a *history.Action) httpcall.Outgoing {
 
 	return httpcall.Outgoing{
 		Request: s.request(a), Significant: s.req.Header, Missing: s.req.Missing,
-		Client: s.client, Location: s.attempts.redirect, BeginBy: s.beginBy(),
+		Client: s.client, Location: s.attempts.redirect, Redirects: s.attempts.redirects, BeginBy: s.beginBy(),
 		AsIs: s.sendsAsIs(a), WithoutKey: a.Wrapped && a.Terms.KeyHeader == "-" && !a.KeyReplaced,
 	}
 }
@@ -379,7 +379,7 @@ func (s *resolver) feedbackOf(a *history.Action, result *decide.Result) limit.Re
 		failure.RetryableFor = receipt.Forever
 		failure.IsRateLimit = result.Reason == receipt.ReasonThrottled && !failure.IsOutage
 		return failure
-	case result.Proof == decide.Unknown && (result.Reason == receipt.ReasonUnclearRefusal || result.Reason == receipt.ReasonForbidden):
+	case isRefusal(result):
 		return limit.Result{Answered: true, RetryAfter: result.RetryAfter}
 	case result.Proof == decide.Unknown && isResend(a):
 		// This request has failed before, so it may be to blame, and not the service.
@@ -390,6 +390,11 @@ func (s *resolver) feedbackOf(a *history.Action, result *decide.Result) limit.Re
 	default:
 		return limit.Result{Answered: true}
 	}
+}
+
+// isRefusal reports whether the service has refused a request in a way that proves nothing.
+func isRefusal(result *decide.Result) bool {
+	return result.Proof == decide.Unknown && (result.Reason == receipt.ReasonUnclearRefusal || result.Reason == receipt.ReasonForbidden)
 }
 
 // refusesCredentials reports whether a request was not processed because of its credentials, as

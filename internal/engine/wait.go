@@ -33,7 +33,7 @@ type attempts struct {
 
 	sends           int // requests that count toward MaxSends; see noteAttempt
 	backoffs        int
-	redirects       int
+	redirects       int // in a row
 	throttled       int // requests that a rate limit has turned away
 	reauthenticated bool
 	wasThrottled    bool // that happened in the last call before this one
@@ -42,8 +42,6 @@ type attempts struct {
 
 // noteAttempt counts a request, and decides whether the next one must back off.
 func (s *resolver) noteAttempt(result *decide.Result, redirect *url.URL) {
-	const maxRedirects = 5
-
 	s.attempts.hadRetryAfter = s.attempts.hadRetryAfter || result.RetryAfter > 0
 	if result.Proof == decide.Unprocessed && result.Reason == receipt.ReasonThrottled {
 		s.attempts.throttled++
@@ -51,9 +49,13 @@ func (s *resolver) noteAttempt(result *decide.Result, redirect *url.URL) {
 
 	s.attempts.redirect = redirect
 	s.attempts.backoffCause = nil
-	switch {
-	case redirect != nil && s.attempts.redirects < maxRedirects:
+	if redirect != nil {
 		s.attempts.redirects++
+		return
+	}
+
+	s.attempts.redirects = 0
+	switch {
 	case refusesCredentials(result) && s.canReauthenticate():
 		s.attempts.reauthenticated = true // The token may have expired on the way, so Auth gets one more try.
 	case result.Proof == decide.Unprocessed && result.Reason == receipt.ReasonUnreachable:

@@ -56,6 +56,7 @@ type Action struct {
 	FirstSendMS, LastSendMS int64
 	// SentAsRecorded reports that Sent counts the request of the call that recorded the action.
 	SentAsRecorded bool
+	failures       []string // the ways in which those requests have ended; see [Action.Failure]
 
 	// Void is how many of the requests that Sent counts are proved to have had no effect: a lookup
 	// found nothing when they could no longer arrive. They may still have left a failed object.

@@ -390,7 +390,10 @@ func (j *Job) claim(r *store.Record, call string) error {
 			a.Terms = *c.Terms
 			j.indexKeys(a.ID, a.Terms.Key)
 		}
-		a.endGrant(r, c.Unsent)
+		isCounted := a.endGrant(r, c.Unsent)
+		if isCounted {
+			a.failures = with(a.failures, unrecorded)
+		}
 		if c.Absent && a.Sent > a.Void {
 			a.Void = a.Sent
 			a.ProofAttempt = r.Attempt

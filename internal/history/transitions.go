@@ -19,8 +19,10 @@ func (a *Action) grant(r *store.Record) {
 	a.FirstSendMS = cmp.Or(a.FirstSendMS, r.CommitMS)
 }
 
-// endGrant ends the current grant, if there is one, with the event r.
-func (a *Action) endGrant(r *store.Record, unsent bool) {
+// endGrant ends the current grant, if there is one, with the event r. It reports whether that counts
+// as a request.
+func (a *Action) endGrant(r *store.Record, unsent bool) (isCounted bool) {
+	isCounted = a.Grant != 0 && !unsent
 	switch {
 	case a.Grant == 0:
 	case !unsent:
@@ -35,6 +37,7 @@ func (a *Action) endGrant(r *store.Record, unsent bool) {
 		a.FirstSendMS = 0 // the service has not seen the key yet
 	}
 	a.Grant = 0
+	return isCounted
 }
 
 // apply applies an event about the action.
@@ -84,7 +87,10 @@ func (a *Action) holdOrReject(r *store.Record) error {
 		a.FirstSendMS = cmp.Or(a.FirstSendMS, a.RequestedMS)
 	}
 	hadGrant := a.Grant != 0
-	a.endGrant(r, h.Unsent)
+	isCounted := a.endGrant(r, h.Unsent)
+	if isCounted {
+		a.failures = with(a.failures, h.failure())
+	}
 	a.noteObjects(h.Objects)
 
 	// A weaker contract applies only while a worker has it, but a replaced key is a fact about the

@@ -15,7 +15,6 @@ import (
 	"time"
 
 	"github.com/intentlog/intentlog/internal/decide"
-	"github.com/intentlog/intentlog/internal/headers"
 	"github.com/intentlog/intentlog/internal/httpbody"
 	"github.com/intentlog/intentlog/internal/httpcall/wire"
 	"github.com/intentlog/intentlog/internal/httpreq"
@@ -24,11 +23,12 @@ import (
 
 // Outgoing describes one request of an action.
 type Outgoing struct {
-	Request  receipt.Request // Its Intent has all the recorded headers, significant or not.
-	Missing  []string        // the names of the credentials that weren't recorded; see history.Request
-	Client   *Client         // the SDK that is waiting for the response, or nil
-	Location *url.URL        // the redirect to follow, or nil
-	BeginBy  time.Time       // when the request expires, by the local clock; zero if it doesn't
+	Request   receipt.Request // Its Intent has all the recorded headers, significant or not.
+	Missing   []string        // the names of the credentials that weren't recorded; see history.Request
+	Client    *Client         // the SDK that is waiting for the response, or nil
+	Location  *url.URL        // the redirect to follow, or nil
+	Redirects int             // how many in a row have led to Location
+	BeginBy   time.Time       // when the request expires, by the local clock; zero if it doesn't
 
 	// Significant has those of the recorded headers that identify the request.
 	Significant http.Header
@@ -43,11 +43,12 @@ type Outgoing struct {
 type Prepared struct {
 	OnlyIf func() error // see [wire.Sending.OnlyIf]; may be nil
 
-	req     *http.Request
-	body    *bytes.Reader // the reader behind req.Body; see [wire.Sending.Identify]
-	client  *Client
-	beginBy time.Time
-	hideKey bool // see [wire.Sending.HideKeys]
+	req       *http.Request
+	body      *bytes.Reader // the reader behind req.Body; see [wire.Sending.Identify]
+	client    *Client
+	beginBy   time.Time
+	redirects int
+	hideKey   bool // see [wire.Sending.HideKeys]
 }
 
 // Prepare builds a request from its record, and calls Auth to add the credentials. It is separate
@@ -99,7 +100,7 @@ func (s *Service) Prepare(ctx context.Context, out Outgoing) (*Prepared, error) 
 		// Auth has replaced the body. Our reader will stay unread even if the request is sent.
 		body = bytes.NewReader(nil)
 	}
-	return &Prepared{req: req, body: body, client: out.Client, beginBy: out.BeginBy, hideKey: shouldHideKey(s.Contract, in)}, nil
+	return &Prepared{req: req, body: body, client: out.Client, beginBy: out.BeginBy, redirects: out.Redirects, hideKey: shouldHideKey(s.Contract, in)}, nil
 }
 
 // addCredentials signs a request, and checks that it has all the secrets that its record lacks.
@@ -260,11 +261,7 @@ func (s *Service) exchange(sending *wire.Sending, p *Prepared, r receipt.Request
 		return lost(fmt.Errorf("status %d, after the transport sent more than one request; turn off its retries, or fetch tokens in Target.Auth or before Claim.Do", resp.StatusCode)), nil
 	}
 
-	location = s.redirect(result, resp, p.req.URL)
-	if location != nil {
-		result.Proof = decide.Unprocessed
-	}
-	return result, location
+	return result, s.redirect(result, resp, p, r.Intent.Path)
 }
 
 // withAccept adds the header Accept as it was sent, which may come from Auth or from the program's
@@ -333,23 +330,6 @@ func (s *Service) judge(r receipt.Request, resp receipt.Response, readErr error)
 // only the text of err, so that no error in its chain can be taken for evidence.
 func lost(err error) *decide.Result {
 	return &decide.Result{Reason: receipt.ReasonTransport, Err: decide.Mark(errors.New(err.Error()), receipt.ReasonTransport)}
-}
-
-// redirect returns the location of a 307 or 308 if it is under the base URL, and otherwise nil.
-func (s *Service) redirect(result *decide.Result, resp *http.Response, from *url.URL) *url.URL {
-	if !errors.Is(result.Err, receipt.ErrRedirect) {
-		return nil // Don't touch resp. If it is a stream, the SDK owns it by now.
-	}
-
-	location := resp.Header.Get("Location")
-	to, err := from.Parse(location)
-	if err != nil || location == "" {
-		return nil
-	}
-	if path, _, ok := s.Below(to); !ok || headers.Check(http.MethodPost, path, nil) != nil {
-		return nil
-	}
-	return to
 }
 
 // OnClose returns a body that calls fn when it is closed.

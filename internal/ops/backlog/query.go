@@ -112,7 +112,7 @@ func (q Query) matchesEntry(e store.Entry) bool {
 // matchesFailure reports whether the query selects holds with the given failure. The parts of the
 // query's failure may be in any order.
 func (q Query) matchesFailure(failure string) bool {
-	return q.Failure == "" || failure == jobs.JoinFailures(strings.Split(q.Failure, "+"))
+	return q.Failure == "" || failure == history.JoinFailures(strings.Split(q.Failure, "+"))
 }
 
 // RowsOf returns a row for each action of a job that the query selects. A job that is damaged, or

@@ -1,118 +1,31 @@
 package jobs
 
 import (
-	"cmp"
 	"fmt"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/intentlog/intentlog/internal/history"
-	"github.com/intentlog/intentlog/receipt"
-	"github.com/intentlog/intentlog/store"
 )
 
-// The failure of a hold says how its requests ended. Holds with the same reason can need opposite
-// decisions: an email whose connection broke may well have been delivered, while one that got a 503
-// probably wasn't. A failure helps an operator to sort them, but proves nothing.
-//
-// A failure is an HTTP status, such as 503, or one of these words. It never contains text from a
-// service, so it can be shown where payloads are hidden.
-const (
-	disconnected = "disconnected" // the connection broke before the response was complete
-	timedOut     = "timeout"      // the response didn't arrive in time
-	otherError   = "error"        // any other error without a status
-	unrecorded   = "unrecorded"   // the log doesn't say, for example because the worker crashed
-	unsent       = "unsent"       // no request reached the service
-	NoFailure    = "none"         // the hold isn't about a failed request, but an overdue result, say
-)
-
-var failureWords = []string{disconnected, timedOut, otherError, unrecorded, unsent, NoFailure}
-
-// FailureWords returns the failures that aren't HTTP statuses.
-func FailureWords() []string { return slices.Clone(failureWords) }
-
-var (
-	httpStatus = regexp.MustCompile(`^[1-9]\d\d$`)
-
-	// The log keeps only the text of an error. These match the wording of Go, Windows and httpcall.
-	timeoutText    = regexp.MustCompile(`i/o timeout|timeout awaiting|timed out|deadline exceeded|no data from the service for|the response took longer than`)
-	disconnectText = regexp.MustCompile(`\bEOF\b|connection reset|broken pipe|connection lost|forcibly closed`)
-)
+var httpStatus = regexp.MustCompile(`^[1-9]\d\d$`)
 
 // CheckFailure returns an error if no hold can have the given failure.
 func CheckFailure(failure string) error {
+	words := history.FailureWords()
 	for part := range strings.SplitSeq(failure, "+") {
-		if !httpStatus.MatchString(part) && !slices.Contains(failureWords, part) {
-			return fmt.Errorf("unknown failure %.40q: use an HTTP status such as 503, or one of %s", part, strings.Join(failureWords, ", "))
+		if !httpStatus.MatchString(part) && !slices.Contains(words, part) {
+			return fmt.Errorf("unknown failure %.40q: use an HTTP status such as 503, or one of %s", part, strings.Join(words, ", "))
 		}
 	}
 	return nil
 }
 
-// JoinFailures returns the failure of a hold whose requests ended in the given ways, such as
-// "503+disconnected". It sorts parts.
-func JoinFailures(parts []string) string {
-	slices.Sort(parts)
-	return strings.Join(slices.Compact(parts), "+")
-}
-
-// sentRequest is a request that may have arrived, with the event that ended it.
-type sentRequest struct {
-	action string
-	end    *store.Record
-}
-
-// failure returns how the request ended.
-func (r sentRequest) failure() string {
-	var h history.Hold
-	if r.end.Type != store.HoldUnknown || history.Decode(r.end.Detail, &h) != nil {
-		return unrecorded
-	}
-
-	switch status := statusOf(&h); {
-	case status != "":
-		return status
-	case h.From != "" || h.Message == "" || h.Unclaimed || h.Reason == receipt.ReasonRestored: // The message isn't about this request.
-		return unrecorded
-	case timeoutText.MatchString(h.Message):
-		return timedOut
-	case disconnectText.MatchString(h.Message):
-		return disconnected
-	}
-	return otherError
-}
-
-// statusOf returns the status of the response to a hold's own request, or an empty string.
-func statusOf(h *history.Hold) string {
-	if h.Code == 0 || h.Indirect {
-		return ""
-	}
-	return strconv.Itoa(h.Code)
-}
-
-// Failure returns the failure of the action's hold, or an empty string if it isn't on hold.
-//
-// It covers every request that may have arrived, not just the last. Otherwise an email that was
-// delivered before its connection broke, and whose retry got a 503, would be selected along with
-// those that only ever got a 503. Nor is the last hold enough for a single request, because a later
-// check can replace it with one that says nothing about the response.
+// Failure is [history.Action.Failure], or an empty string if the action isn't shown as on hold.
 func (a *Action) Failure() string {
-	switch {
-	case a.State() != OnHold:
+	if a.State() != OnHold {
 		return ""
-	case a.Contradiction != nil || a.Accepted != "":
-		return NoFailure
-	case !a.MayHaveArrived():
-		return cmp.Or(statusOf(&a.Hold), unsent)
 	}
-
-	var parts []string
-	for _, r := range a.Timeline.sent {
-		if r.action == a.ID {
-			parts = append(parts, r.failure())
-		}
-	}
-	return cmp.Or(JoinFailures(parts), unrecorded)
+	return a.Action.Failure()
 }

@@ -28,6 +28,12 @@ type Timeline struct {
 	heartbeats Heartbeats    // nil if they are unknown
 }
 
+// sentRequest is a request that may have arrived, with the event that ended it.
+type sentRequest struct {
+	action string
+	end    *store.Record
+}
+
 // NewTimeline derives a job's state from its history.
 func NewTimeline(h store.History) *Timeline {
 	t := &Timeline{ID: h.Job, Records: h.Records, Now: h.Now, Job: &history.Job{ID: h.Job}}

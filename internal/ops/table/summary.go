@@ -76,7 +76,7 @@ func (r Row) Summary(hide bool) Summary {
 	if r.Action != nil && row.State == jobs.OnHold {
 		row.Reason = display.Line(string(r.Action.CurrentHold().Reason), 40)
 	}
-	if failure := r.Failure(); failure != "" && failure != jobs.NoFailure {
+	if failure := r.Failure(); failure != "" && failure != history.NoFailure {
 		row.Failure = failure
 		if !hide && !r.isSuperseded {
 			row.Message = shortMessage(r.Action.Action, failure)

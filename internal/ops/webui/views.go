@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/ops/display"
 	"github.com/intentlog/intentlog/internal/ops/jobs"
 	"github.com/intentlog/intentlog/internal/ops/table"
@@ -21,7 +22,7 @@ var templateFuncs = template.FuncMap{
 	"class":    func(s jobs.State) string { return strings.ReplaceAll(strings.ToLower(string(s)), " ", "-") },
 	"plain":    display.Plain,
 	"menu":     menu,
-	"failures": jobs.FailureWords,
+	"failures": history.FailureWords,
 	"states":   jobs.States,
 }
 
