@@ -169,7 +169,7 @@ func TestEveryBarrierWaits(t *testing.T) {
 		require.NoError(t, s.run(ctx, s.writer, ignore, step{sql: localCommitSQL}, step{groupStatements[shapeOf(group)], groupParams(group)}))
 	}
 
-	statements := []step{{loadSQL, []any{"job"}}, {headSQL, []any{"job"}}, {sql: barrierSQL}}
+	statements := []step{{loadSQL, []any{"job"}}, {confirmSQL, []any{[]string{"job", "none"}}}, {sql: barrierSQL}}
 	commit(appendOf("job", newJob, store.Head{}, 1, store.Active))
 	for n := 1; n <= 2; n++ {
 		for _, sql := range singleStatements[newJob][n] {
@@ -256,6 +256,7 @@ func TestQueryPlans(t *testing.T) {
 		for g := range singleStatements {
 			byKey(singleStatements[g][1][0])
 		}
+		byKey(confirmSQL)
 		byKey(postponeSQL)
 		byKey(deleteSQL)
 		require.Contains(t, plan(listSQL), "using open_jobs_since")

@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/jackc/pgx/v5/pgxpool"
+
 	"github.com/intentlog/intentlog/internal/sqlstore"
 	"github.com/intentlog/intentlog/internal/storeadmin"
 	"github.com/intentlog/intentlog/store"
@@ -28,15 +30,10 @@ LEFT JOIN LATERAL (SELECT {event} FROM {schema}.job_events WHERE job_id = o.job_
 ORDER BY o.job_id, e.step`
 	scanAllSQL = `SELECT {server}, CASE WHEN step = 1 THEN ` + fmt.Sprintf(stateSQL, "e.job_id") + ` END, {event}
 FROM {schema}.job_events e ORDER BY job_id, step`
-
-	headSQL     = lastEventSQL("{barrier}")
-	viewHeadSQL = lastEventSQL("NULL")
 )
 
-func lastEventSQL(barrier string) string {
-	return `SELECT {server}, {now}, ` + barrier + `, coalesce(e.step, 0), coalesce(e.event_id, '') FROM (SELECT) one
+const viewHeadSQL = `SELECT {server}, {now}, coalesce(e.step, 0), coalesce(e.event_id, '') FROM (SELECT) one
 LEFT JOIN LATERAL (SELECT step, event_id FROM {schema}.job_events WHERE job_id = $1 ORDER BY step DESC LIMIT 1) e ON true`
-}
 
 func historySQL(barrier string) string {
 	return `SELECT {server}, h.state, e.* FROM (SELECT ` + fmt.Sprintf(stateSQL, "$1") + ` AS state, ` + barrier + ` OFFSET 0) h
@@ -45,11 +42,14 @@ LEFT JOIN LATERAL (SELECT {event} FROM {schema}.job_events WHERE job_id = $1 ORD
 
 // Load implements [store.Store].
 func (s *Store) Load(ctx context.Context, job string) (store.History, error) {
-	if storeadmin.IsPauseCheck(ctx) { // See [Store.noteServer] for why it needs no barrier.
-		return s.load(ctx, s.runSoon, job, viewSQL)
+	// The check for pauses needs the barrier too. While commits hang, as they do without their
+	// synchronous standby, it keeps a call from storing a claim that it can neither use nor give back.
+	pool := s.readers
+	if storeadmin.IsPauseCheck(ctx) {
+		pool = s.checks
 	}
 
-	h, err := s.load(ctx, s.read, job, loadSQL)
+	h, err := s.load(ctx, pool, job, loadSQL)
 	if n := len(h.Records); n > 0 {
 		s.marks.seen(&h.Records[n-1])
 	}
@@ -59,12 +59,12 @@ func (s *Store) Load(ctx context.Context, job string) (store.History, error) {
 // View implements [store.WorkerStore]. Its result is stale only on the old primary of a split
 // brain.
 func (s *Store) View(ctx context.Context, job string) (store.History, error) {
-	return s.load(ctx, s.read, job, viewSQL)
+	return s.load(ctx, s.readers, job, viewSQL)
 }
 
-func (s *Store) load(ctx context.Context, run runner, job, sql string) (store.History, error) {
+func (s *Store) load(ctx context.Context, pool *pgxpool.Pool, job, sql string) (store.History, error) {
 	var r reader
-	err := run(ctx, func(row row) error {
+	err := s.run(ctx, pool, func(row row) error {
 		e, err := scanEvent(row)
 		return cmp.Or(err, r.add(&e))
 	}, step{sql, []any{job}})
@@ -78,29 +78,12 @@ func (s *Store) load(ctx context.Context, run runner, job, sql string) (store.Hi
 	return r.h, nil
 }
 
-// checkEnd returns the server's time, or [store.ErrConflict] if the job doesn't end at after.
-func (s *Store) checkEnd(ctx context.Context, job string, after store.Head) (nowMS int64, err error) {
-	sql := headSQL
-	if storeadmin.IsPauseCheck(ctx) {
-		sql = viewHeadSQL
-	}
-
-	end, nowMS, err := readHead(ctx, s.runSoon, job, sql)
-	if err == nil && end != after {
-		err = fmt.Errorf("%w: it ends at step %d, and the caller expected %d", store.ErrConflict, end.Events, after.Events)
-	}
-	return nowMS, err
-}
-
 // viewHead is the ViewHead of [storeadmin.Extras].
 func (s *Store) viewHead(ctx context.Context, job string) (store.Head, time.Time, error) {
-	end, nowMS, err := readHead(ctx, s.read, job, viewHeadSQL)
+	var end store.Head
+	var nowMS int64
+	err := s.run(ctx, s.readers, func(r row) error { return r.scan(&nowMS, &end.Events, &end.Last) }, step{viewHeadSQL, []any{job}})
 	return end, time.UnixMilli(nowMS), err
-}
-
-func readHead(ctx context.Context, run runner, job, sql string) (end store.Head, nowMS int64, err error) {
-	err = run(ctx, func(r row) error { return r.scan(&nowMS, nil, &end.Events, &end.Last) }, step{sql, []any{job}})
-	return end, nowMS, err
 }
 
 // eventRow is a row with the columns state and {event}.

@@ -15,9 +15,9 @@ type lastServer struct {
 // noteServer drops all connections, and the reading of the pauses, if a new connection has reached
 // another server than the one before it.
 //
-// After a promotion, the old primary may go on answering the connections that it has. A check for a
-// pause writes no barrier, so it would succeed there and miss a new pause, while the request's claim
-// is stored by the new primary.
+// After a promotion, the old primary may go on answering the connections that it has. Unless it
+// waits for a synchronous standby, a check for a pause would succeed there and miss a new pause,
+// while the request's claim is stored by the new primary.
 func (s *Store) noteServer(instance string) {
 	// No other new connection may be used until this is done.
 	s.lastServer.mu.Lock()

@@ -102,7 +102,7 @@ func (s *Store) beginBatch(ctx context.Context, limit int, onlyRetries bool) (sq
 	ctx, cancel := context.WithTimeout(ctx, s.opts.Timeout)
 	defer cancel()
 
-	conn, err := s.callbacks.Acquire(ctx)
+	conn, err := s.acquireWithinLimit(ctx, s.callbacks)
 	if err != nil {
 		return nil, nil, err
 	}

@@ -8,12 +8,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/test/pgtest"
 	"github.com/intentlog/intentlog/internal/test/sqltest"
+	"github.com/intentlog/intentlog/internal/test/testenv"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/recovery"
 	"github.com/intentlog/intentlog/store"
@@ -36,6 +38,48 @@ func TestSendWhileScansHoldReaders(t *testing.T) {
 	t.Parallel()
 	s := share(t)
 	sqltest.SendsDuringScans(t, open(t, asRole(s.URL("postgres"))+"&pool_max_conns=4", migrate(t, s)), 4)
+}
+
+// While commits wait for a standby, a claim could be stored, but neither used nor given back. The
+// check for pauses must stop the call first, whether it loads the pauses or only confirms them.
+func TestNoClaimsWhileStandbyIsAway(t *testing.T) {
+	testenv.Long(t)
+	t.Parallel()
+	s := run(t)
+	schema := migrate(t, s)
+	setStandbys := func(names string) {
+		exec(t, s.URL("postgres"), "ALTER SYSTEM SET synchronous_standby_names = '"+names+"'")
+		require.NoError(t, s.Stop(pgtest.Fast)) // A reload wouldn't say when it has taken effect.
+		require.NoError(t, s.Start(t.Context()))
+	}
+
+	fresh := open(t, asRole(s.URL("postgres")), schema)
+	used := open(t, asRole(s.URL("postgres")), schema)
+	var b payee
+	require.NoError(t, b.pay(t.Context(), used, "before"))
+	setStandbys("missing")
+	time.Sleep(staleReading)
+
+	var calls sync.WaitGroup
+	for i, st := range []*pgstore.Store{fresh, used} {
+		calls.Go(func() {
+			// The restart has ended the store's connections, and this replaces them.
+			_, err := st.View(t.Context(), "before")
+			assert.NoError(t, err)
+
+			ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
+			defer cancel()
+			in := intent.POST("bank", "/", 1).WithAction(fmt.Sprint("order-", i), "pay")
+			_, err = recovery.Record(ctx, st, in, intentlog.Target{}, nil)
+			assert.Error(t, err)
+		})
+	}
+	calls.Wait()
+
+	setStandbys("")
+	reviews, err := recovery.Recover(t.Context(), open(t, asRole(s.URL("postgres")), schema), nil, &recovery.Options{Alone: true})
+	require.NoError(t, err)
+	require.Zero(t, len(reviews), "requests in doubt, although none was sent")
 }
 
 // The old primary goes on answering the connections that it has, while new ones reach its promoted

@@ -63,47 +63,17 @@ func (r row) scan(dest ...any) error { return r.rows.Scan(append([]any{nil}, des
 func ignore(row) error { return nil }
 
 // run executes steps as one transaction in a single round trip, and calls fn for each row of the
-// last step. On the readers pool it retries once if the connection turns out to be dead, so those
-// statements must be safe to repeat.
+// last step. On the pools for reads and checks it retries once if the connection turns out to be
+// dead, so those statements must be safe to repeat.
 func (s *Store) run(ctx context.Context, pool *pgxpool.Pool, fn func(row) error, steps ...step) error {
-	acquire := func() (*pgxpool.Conn, error) { return s.acquire(ctx, pool) }
-	return s.runWith(ctx, acquire, pool == s.readers, fn, steps...)
-}
-
-// A runner is [Store.read] or [Store.runSoon].
-type runner func(ctx context.Context, fn func(row) error, steps ...step) error
-
-// read is run on the readers pool.
-func (s *Store) read(ctx context.Context, fn func(row) error, steps ...step) error {
-	return s.run(ctx, s.readers, fn, steps...)
-}
-
-// runSoon is like read, but borrows a connection of the writer if all readers stay busy, as they do
-// during long scans. It is for the short checks that come before a request.
-func (s *Store) runSoon(ctx context.Context, fn func(row) error, steps ...step) error {
-	const patience = 50 * time.Millisecond
-	acquire := func() (*pgxpool.Conn, error) {
-		brief, cancel := context.WithTimeout(ctx, patience)
-		defer cancel()
-
-		c, err := s.acquire(brief, s.readers)
-		if err != nil && brief.Err() != nil {
-			return s.acquire(ctx, s.writer)
-		}
-		return c, err
-	}
-	return s.runWith(ctx, acquire, true, fn, steps...)
-}
-
-func (s *Store) runWith(ctx context.Context, acquire func() (*pgxpool.Conn, error), isRepeatable bool, fn func(row) error, steps ...step) error {
 	rows := 0
 	count := func(r row) error {
 		rows++
 		return fn(r)
 	}
 
-	for again := isRepeatable; ; again = false {
-		c, err := acquire()
+	for again := pool == s.readers || pool == s.checks; ; again = false {
+		c, err := s.acquire(ctx, pool)
 		if err != nil {
 			return err
 		}
@@ -111,11 +81,15 @@ func (s *Store) runWith(ctx context.Context, acquire func() (*pgxpool.Conn, erro
 		err = s.runOn(ctx, c, count, steps...)
 		c.Release()
 		mayRepeat := again && rows == 0 && ctx.Err() == nil
-		lostConnection := errors.Is(err, errBroken) || errors.Is(err, errMoved)
-		if !mayRepeat || !lostConnection {
+		if !mayRepeat || !isLostConnection(err) {
 			return err
 		}
 	}
+}
+
+// isLostConnection reports whether a statement failed for a reason that a new connection may cure.
+func isLostConnection(err error) bool {
+	return errors.Is(err, errBroken) || errors.Is(err, errMoved)
 }
 
 // ping checks {server} on a reading connection. If the server has moved, ping replaces all
@@ -128,7 +102,7 @@ func (s *Store) acquire(ctx context.Context, pool *pgxpool.Pool) (*pgxpool.Conn,
 	if s.closed.Load() {
 		return nil, store.ErrClosed
 	}
-	c, err := pool.Acquire(ctx)
+	c, err := s.acquireWithinLimit(ctx, pool)
 	if errors.Is(err, store.ErrLogRegressed) {
 		s.resetPools() // Other connections may still lead to the old primary, which doesn't show the loss.
 	}

@@ -40,6 +40,7 @@ type Store struct {
 	idleTimeout time.Duration // limits the wait for a response; longer than the server's own timeout
 	settings    string        // see settingsSQL
 	writer      *pgxpool.Pool // two connections for group commits; see queue
+	checks      *pgxpool.Pool // two connections for confirmations and the check for pauses; see rounds
 	readers     *pgxpool.Pool
 	lockedPool  *pgxpool.Pool // for appends to the jobs in locked
 	locked      sync.Map      // IDs of jobs that were found locked by a user's transaction
@@ -48,6 +49,8 @@ type Store struct {
 	lastServer  lastServer
 	expired     atomic.Pointer[cursor]
 	queue       queue
+	rounds      rounds
+	shortage    shortage
 	texts       sync.Map       // caches the results of [Store.text]
 	busy        sync.WaitGroup // counts the commits in progress
 	closing     sync.Once
@@ -87,10 +90,10 @@ var (
 // it for the whole server, an open store stops until that is undone. OnOutcome can then miss the
 // outcomes that were being recorded at that moment, so look for them in the actions view.
 //
-// The store uses up to two connections for writing, and a pool for reading whose size is set by
-// pool_max_conns in the URL (by default the number of CPUs, but at least 4). Appends to a job that
-// your own transaction has locked use a second pool of that size, and [Options.OnOutcome] uses up
-// to 4 more connections.
+// The store uses up to two connections for writing, two for the checks before a request, and a pool
+// for reading whose size is set by pool_max_conns in the URL (by default the number of CPUs, but at
+// least 4). Appends to a job that your own transaction has locked use a second pool of that size,
+// and [Options.OnOutcome] uses up to 4 more connections.
 func Open(ctx context.Context, url string, opts *Options) (*Store, error) {
 	config, err := pgxpool.ParseConfig(url)
 	if err != nil {
@@ -223,13 +226,20 @@ func (s *Store) connect(ctx context.Context, config *pgxpool.Config) (err error)
 		return err
 	}
 
+	config = config.Copy()
+	config.MaxConns = maxRounds
+	s.checks, err = pgxpool.NewWithConfig(ctx, config)
+	if err != nil {
+		return err
+	}
+
 	// The pools connect lazily. Connecting now runs checkServer, so that Open reports its errors.
 	c, err := s.writer.Acquire(ctx)
 	if err != nil && !s.opts.PgBouncer && strings.Contains(err.Error(), "unsupported startup parameter") {
 		return fmt.Errorf("%w: behind a pooler, use session or transaction mode and set Options.PgBouncer", err)
 	}
 	if err != nil {
-		return err
+		return explainLimit(err)
 	}
 
 	c.Release()
@@ -262,7 +272,7 @@ func (s *Store) Close() error {
 
 // resetPools drops all connections. One that is in use is dropped when it is released.
 func (s *Store) resetPools() {
-	for _, pool := range []*pgxpool.Pool{s.writer, s.readers, s.lockedPool, s.callbacks} {
+	for _, pool := range []*pgxpool.Pool{s.writer, s.checks, s.readers, s.lockedPool, s.callbacks} {
 		if pool != nil {
 			pool.Reset()
 		}
@@ -270,7 +280,7 @@ func (s *Store) resetPools() {
 }
 
 func (s *Store) closePools() {
-	for _, pool := range []*pgxpool.Pool{s.writer, s.readers, s.lockedPool, s.callbacks} {
+	for _, pool := range []*pgxpool.Pool{s.writer, s.checks, s.readers, s.lockedPool, s.callbacks} {
 		if pool != nil {
 			pool.Close()
 		}
