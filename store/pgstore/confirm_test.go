@@ -42,7 +42,7 @@ func (g *gates) barriers() (n int) {
 }
 
 func (g *gates) await(n int) {
-	for deadline := time.Now().Add(time.Minute); g.barriers() < n; time.Sleep(5 * time.Millisecond) {
+	for deadline := time.Now().Add(30 * time.Second); g.barriers() < n; time.Sleep(5 * time.Millisecond) {
 		require.True(g.t, time.Now().Before(deadline), "barrier %d wasn't reached", n)
 	}
 }

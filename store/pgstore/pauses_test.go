@@ -49,8 +49,8 @@ func TestNoClaimsWhileStandbyIsAway(t *testing.T) {
 	schema := migrate(t, s)
 	setStandbys := func(names string) {
 		exec(t, s.URL("postgres"), "ALTER SYSTEM SET synchronous_standby_names = '"+names+"'")
-		require.NoError(t, s.Stop(pgtest.Fast)) // A reload wouldn't say when it has taken effect.
-		require.NoError(t, s.Start(t.Context()))
+		exec(t, s.URL("postgres"), "SELECT pg_reload_conf()")
+		exec(t, s.URL("postgres"), "CHECKPOINT") // the checkpointer is the one that applies the setting
 	}
 
 	fresh := open(t, asRole(s.URL("postgres")), schema)
@@ -63,14 +63,10 @@ func TestNoClaimsWhileStandbyIsAway(t *testing.T) {
 	var calls sync.WaitGroup
 	for i, st := range []*pgstore.Store{fresh, used} {
 		calls.Go(func() {
-			// The restart has ended the store's connections, and this replaces them.
-			_, err := st.View(t.Context(), "before")
-			assert.NoError(t, err)
-
 			ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
 			defer cancel()
 			in := intent.POST("bank", "/", 1).WithAction(fmt.Sprint("order-", i), "pay")
-			_, err = recovery.Record(ctx, st, in, intentlog.Target{}, nil)
+			_, err := recovery.Record(ctx, st, in, intentlog.Target{}, nil)
 			assert.Error(t, err)
 		})
 	}
