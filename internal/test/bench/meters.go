@@ -31,9 +31,12 @@ func openMeter(ctx context.Context, location string) (meter, error) {
 }
 
 // postgresMeter counts commits by transaction IDs, which only transactions that write use up.
-// The counters in pg_stat_wal would lag by seconds.
+// The counters in pg_stat_wal would lag by seconds. Aborted IDs don't count, because a barrier uses
+// a second one for a subtransaction that it rolls back.
 func postgresMeter(ctx context.Context, url string) (meter, error) {
-	const totalsSQL = `SELECT pg_snapshot_xmax(pg_current_snapshot())::text::bigint, (pg_current_wal_insert_lsn() - '0/0')::bigint`
+	const totalsSQL = `SELECT next, (pg_current_wal_insert_lsn() - '0/0')::bigint,
+  (SELECT count(*) FROM generate_series(nullif($1::bigint, 0), next - 1) id WHERE pg_xact_status(id::text::xid8) <> 'aborted')
+FROM (SELECT pg_snapshot_xmax(pg_current_snapshot())::text::bigint AS next) snapshot`
 
 	cpu, err := serverOf(ctx, url)
 	if err != nil {
@@ -44,8 +47,12 @@ func postgresMeter(ctx context.Context, url string) (meter, error) {
 		return meter{}, err
 	}
 
-	written := func() (total walTotals, err error) {
-		err = conn.QueryRow(ctx, totalsSQL).Scan(&total.commits, &total.bytes)
+	var total walTotals
+	var nextID int64
+	written := func() (walTotals, error) {
+		var commits int64
+		err := conn.QueryRow(ctx, totalsSQL, nextID).Scan(&nextID, &total.bytes, &commits)
+		total.commits += commits
 		return total, err
 	}
 	return meter{written: written, serverCPU: cpu, close: func() error { return conn.Close(ctx) }}, nil
