@@ -111,10 +111,8 @@ type pauseCheckKey struct{}
 
 // AsPauseCheck marks a Load or an empty Append of the job of the pauses as the check before a
 // request. Such a call need only reflect the events that an unmarked empty Append has confirmed, so
-// a store may answer it while that job is unreachable. It comes with an append of the request's own
-// job, so a store needn't prove once more that its server is current. A wrapper that loses the mark
-// is merely slower, whereas one that hid a field of [Extras] from the process that pauses would be
-// unsafe.
+// a store may answer it while that job is unreachable. A wrapper that loses the mark is merely
+// slower, whereas one that hid a field of [Extras] from the process that pauses would be unsafe.
 func AsPauseCheck(ctx context.Context) context.Context {
 	return context.WithValue(ctx, pauseCheckKey{}, true)
 }
