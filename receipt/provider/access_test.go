@@ -23,13 +23,16 @@ import (
 func TestErrorAboutOneResource(t *testing.T) {
 	settings := map[string]intentlog.InDoubt{"default": 0, "AtLeastOnce": intentlog.AtLeastOnce, "AtMostOnce": intentlog.AtMostOnce}
 	for contract, phrases := range map[string][]string{
-		"slack":  {"no_permission", "ekm_access_denied"},
+		"slack":  {"no_permission", "ekm_access_denied", `"access_denied"`, "accesslimited"},
 		"openai": {"does not have access", "must be verified"},
 		"sqs":    {"you do not have access", "on resource", "KmsDisabled", "KMS.AccessDenied"},
 		"s3":     {"KMS.Disabled"},
 		"stripe": {"test mode key"},
 		"resend": {"domain is not verified", "not authorized to send"},
-		"ses":    {"address is not verified", "MailFromDomainNotVerified", "on resource", "MAIL_FROM"},
+		"ses": {
+			"address is not verified", "MailFromDomainNotVerified", "on resource", "MAIL_FROM",
+			"ACCOUNT_SUSPENDED", "ACCOUNT_THROTTLED", "ACCOUNT_DAILY", "CONFIGURATION_SET_SENDING_PAUSED", `[{"Status":"TRANSIENT_FAILURE"`,
+		},
 	} {
 		for _, phrase := range phrases {
 			for setting, inDoubt := range settings {
@@ -41,6 +44,13 @@ func TestErrorAboutOneResource(t *testing.T) {
 			}
 		}
 	}
+}
+
+// An entry's Error has the recipient's address, which doesn't belong in a hold's message.
+func TestSESBulkQuotesOnlyStatus(t *testing.T) {
+	body := `{"BulkEmailEntryResults":[{"Status":"MESSAGE_REJECTED","Error":"ann@example.com is not verified"},{"Status":"ACCOUNT_THROTTLED"}]}`
+	_, err := contracts["ses"]().HTTP.ParseResponse(receipt.Request{}, receipt.Response{StatusCode: http.StatusOK, Body: []byte(body)})
+	require.EqualError(t, err, "no email was sent: entry 1 of 2 has the status MESSAGE_REJECTED")
 }
 
 func lapse(t *testing.T, api bothapis.API, target intentlog.Target, refusal, success row) {

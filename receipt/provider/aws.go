@@ -140,7 +140,9 @@ func SQSFIFO() receipt.Contract {
 // suspended sending or the account, emails stay unsent and recovery keeps retrying them; set
 // Intent.Expires on those that must not be sent late. An email with an unverified address or MAIL
 // FROM domain is held with [receipt.ReasonForbidden]. A SendBulkEmail request with a failed entry
-// needs manual review too.
+// needs manual review too. It is held as forbidden, whatever Target.InDoubt says, if every entry has
+// an unverified address or the status ACCOUNT_*, CONFIGURATION_SET_SENDING_PAUSED or
+// TRANSIENT_FAILURE.
 //
 // Source: https://docs.aws.amazon.com/ses/latest/APIReference-V2/API_SendEmail.html.
 //
@@ -177,8 +179,16 @@ const sesUnverified = "is not verified"
 // sesBulkEntry is the result for one recipient of SendBulkEmail.
 type sesBulkEntry struct{ Status, Error string }
 
-func (e sesBulkEntry) isPermitted() bool {
-	return e.Status != "MAIL_FROM_DOMAIN_NOT_VERIFIED" && (e.Status != "MESSAGE_REJECTED" || !strings.Contains(e.Error, sesUnverified))
+// isBlocked reports whether the email was refused for a cause that can be fixed or will pass, so that
+// it may still be wanted.
+func (e sesBulkEntry) isBlocked() bool {
+	switch e.Status {
+	case "MAIL_FROM_DOMAIN_NOT_VERIFIED", "CONFIGURATION_SET_SENDING_PAUSED", "TRANSIENT_FAILURE":
+		return true
+	case "MESSAGE_REJECTED":
+		return strings.Contains(e.Error, sesUnverified)
+	}
+	return strings.HasPrefix(e.Status, "ACCOUNT_")
 }
 
 var sesSuspendedMessages = []string{"Sending paused", "Sending suspended", "sending is disabled"}
@@ -192,8 +202,9 @@ func checkSES(r receipt.Request) error {
 
 func parseSESResponse(_ receipt.Request, resp receipt.Response) (*receipt.Receipt, error) {
 	results := decode[struct{ BulkEmailEntryResults []sesBulkEntry }](resp.Body).BulkEmailEntryResults
-	if len(results) > 0 && !slices.ContainsFunc(results, sesBulkEntry.isPermitted) {
-		return nil, forbidden("every entry has an address that is not verified")
+	if len(results) > 0 && !slices.ContainsFunc(results, func(e sesBulkEntry) bool { return !e.isBlocked() }) {
+		// The entry's Error is left out, because it may contain the recipient's address.
+		return nil, forbidden(fmt.Sprintf("no email was sent: entry 1 of %d has the status %s", len(results), results[0].Status))
 	}
 	for i, entry := range results {
 		if entry.Status != "SUCCESS" {

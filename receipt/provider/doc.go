@@ -31,8 +31,10 @@
 //     recovery retries later. Some problems with your account need manual review instead.
 //   - If Stripe or PayPal answers that the work is already done, as for an order that is already
 //     captured, the action is held as a conflict.
-//   - An error about the access to one resource, such as a channel, a queue or a sender, holds the
-//     action with [receipt.ReasonForbidden]. Restore the permission, and then decide on a retry.
+//   - An error about the access to one resource, such as a queue or a sender, holds the action with
+//     [receipt.ReasonForbidden]. Restore the permission, and then decide on a retry. But [Slack]
+//     rejects the action for not_in_channel, because programs join the channel and post again, and
+//     also for channel_not_found, is_archived and restricted_action.
 //   - Otherwise a 403, 408, 409 or 425 is retried if the contract allows that, possibly hours
 //     later.
 //   - Most other 4xx responses hold the action for manual review. To reject the action instead, add

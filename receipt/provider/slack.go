@@ -20,8 +20,9 @@ import (
 //
 // Slack reports errors in the body, with the status 200. The common errors of the messaging methods
 // reject the action, and recovery keeps retrying after an error about the token. Other errors need
-// manual review, and one such as no_permission is held with [receipt.ReasonForbidden]. The
-// receipt's Reference is the message's ts.
+// manual review, and one such as no_permission, access_denied or accesslimited is held with
+// [receipt.ReasonForbidden]. not_in_channel rejects the action, so that your program can join the
+// channel and post again under a new name. The receipt's Reference is the message's ts.
 //
 // The lookup finds a message from chat.postMessage among the latest 1,000 in its channel, or the
 // first 1,000 in its thread. The request must name the channel by its ID, and one of the values in
@@ -66,7 +67,7 @@ func Slack() receipt.Contract {
 var slackErrors = errorCodes{
 	final: []string{
 		// Any method may return these.
-		"access_denied", "deprecated_endpoint", "invalid_arg_name", "invalid_arguments", "invalid_array_arg", "invalid_charset",
+		"deprecated_endpoint", "invalid_arg_name", "invalid_arguments", "invalid_array_arg", "invalid_charset",
 		"invalid_form_data", "invalid_json", "invalid_post_type", "json_not_object", "method_deprecated", "missing_post_type",
 		"unknown_method",
 
@@ -82,7 +83,7 @@ var slackErrors = errorCodes{
 	auth: []string{
 		"invalid_auth", "not_authed", "account_inactive", "token_expired", "token_revoked", "missing_scope", "not_allowed_token_type",
 	},
-	access: []string{"no_permission", "ekm_access_denied", "team_access_not_granted"},
+	access: []string{"no_permission", "access_denied", "accesslimited", "ekm_access_denied", "team_access_not_granted"},
 }
 
 // slackServerErrors may be returned after some or all of the work was done.
