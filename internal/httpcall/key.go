@@ -67,7 +67,8 @@ func CheckOwnKey(c receipt.Contract, key string) error {
 // has that header and their connection to the service breaks. The caller then sees only a success.
 //
 // Omitting the header instead would be no safer, because a lookup by key would deny a real effect.
-// So the contract has to say which it is.
+// So the contract has to say which it is. The error advises a body first, because Varnish repeats a
+// request without one even if it has no key.
 func CheckEmptyBody(c receipt.Contract, in intent.Intent) error {
 	switch in.Method {
 	case "", http.MethodGet, http.MethodHead, http.MethodOptions, http.MethodPut, http.MethodDelete:
@@ -79,8 +80,9 @@ func CheckEmptyBody(c receipt.Contract, in intent.Intent) error {
 	if e := c.EndpointOf(in); e.KeyTTL > 0 || e.Repeatable {
 		return nil
 	}
-	return fmt.Errorf("a proxy may repeat a %.10s that has an Idempotency-Key and no body; if that is safe, declare KeyTTL or Repeatable "+
-		`in the contract, and otherwise set HTTP.KeyHeader to "-" to send no key, or to the header's name to send it anyway`, in.Method)
+	return fmt.Errorf("a proxy may repeat a %.10s that has no body; give it a body, such as {}; if the service takes none and a repeat is safe, "+
+		`declare KeyTTL or Repeatable in the contract; otherwise set HTTP.KeyHeader to "-" to send no Idempotency-Key, `+
+		"which stops some proxies but not Varnish, or to the header's name to send it anyway", in.Method)
 }
 
 // shouldHideKey reports whether to hide the key of a request without a body from net/http, so that
