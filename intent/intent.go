@@ -207,7 +207,7 @@ func (in Intent) Check() error {
 	case in.Action == "":
 		return fmt.Errorf("%w: %w", ErrInvalid, err)
 	default:
-		return fmt.Errorf("%w %.320q: %w", ErrInvalid, in.Action, err)
+		return fmt.Errorf("%w %s: %w", ErrInvalid, ids.QuoteID(in.Action), err)
 	}
 }
 
@@ -241,7 +241,7 @@ func (in Intent) check() error {
 
 // String returns the action, method, target and payload size, but not the payload.
 func (in Intent) String() string {
-	return fmt.Sprintf("%.320q %s %.320q (%d bytes)", in.Action, in.Method, in.Target, len(in.Payload))
+	return fmt.Sprintf("%s %s %s (%d bytes)", ids.QuoteID(in.Action), in.Method, ids.QuoteID(in.Target), len(in.Payload))
 }
 
 // GoString implements [fmt.GoStringer], so that %#v omits the payload too.

@@ -13,6 +13,7 @@ import (
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/duration"
 	"github.com/intentlog/intentlog/internal/httpbody"
+	"github.com/intentlog/intentlog/internal/ids"
 	"github.com/intentlog/intentlog/internal/pattern"
 )
 
@@ -334,7 +335,7 @@ func (c Contract) Check() error {
 	}
 
 	if strings.Contains(c.Reference, "[") {
-		return fmt.Errorf(`contract has the Reference %q; write the index of an array between dots, as in "messages.0.id"`, c.Reference)
+		return fmt.Errorf(`contract has the Reference %s; write the index of an array between dots, as in "messages.0.id"`, ids.Quote(c.Reference))
 	}
 
 	general := c.everyEndpoint()
@@ -351,7 +352,7 @@ func (c Contract) Check() error {
 			return fmt.Errorf(`Endpoints[%d] has no patterns; add one to Patterns, such as "POST /v1/charges"`, i)
 		}
 		if err := e.check(c); err != nil {
-			return fmt.Errorf("endpoint %q %w", e.Patterns[0], err)
+			return fmt.Errorf("endpoint %s %w", ids.Quote(e.Patterns[0]), err)
 		}
 		if err := checkPatterns(e.Patterns); err != nil {
 			return fmt.Errorf("Endpoints[%d]: %w", i, err)

@@ -10,6 +10,7 @@ import (
 	"uuid"
 
 	"github.com/intentlog/intentlog/internal/headers"
+	"github.com/intentlog/intentlog/internal/ids"
 )
 
 // HTTP is the part of a [Contract] that describes the format of a service's requests and responses.
@@ -29,7 +30,8 @@ type HTTP struct {
 	//
 	// Some proxies resend a request that has an Idempotency-Key and no body. So if KeyHeader is
 	// empty, a POST or PATCH without a body is refused, unless the contract declares KeyTTL or
-	// Repeatable for it, or the intent has its own key in that header.
+	// Repeatable for it, or the intent has its own key in that header. The best remedy is a body,
+	// such as {}, because Varnish resends a request without one even if it has no key.
 	KeyHeader string
 
 	// Key converts an action ID, such as "order-1729/charge", to the idempotency key that is sent.
@@ -200,13 +202,13 @@ func (h HTTP) check() error {
 	}
 
 	if i := slices.IndexFunc(h.SignificantHeaders, headers.Secret); i >= 0 {
-		return fmt.Errorf("HTTP.SignificantHeaders: %q may contain a credential, which can't be recorded; remove it from the list", h.SignificantHeaders[i])
+		return fmt.Errorf("HTTP.SignificantHeaders: %s may contain a credential, which can't be recorded; remove it from the list", ids.Quote(h.SignificantHeaders[i]))
 	}
 	if i := slices.IndexFunc(h.KeepHeaders, headers.Secret); i >= 0 {
-		return fmt.Errorf("HTTP.KeepHeaders: %q may contain a credential, which can't be recorded; remove it from the list", h.KeepHeaders[i])
+		return fmt.Errorf("HTTP.KeepHeaders: %s may contain a credential, which can't be recorded; remove it from the list", ids.Quote(h.KeepHeaders[i]))
 	}
 	if h.BearerField != "" && !slices.Contains(h.SecretFields, h.BearerField) {
-		return fmt.Errorf("HTTP.BearerField: %q contains a credential; add it to HTTP.SecretFields", h.BearerField)
+		return fmt.Errorf("HTTP.BearerField: %s contains a credential; add it to HTTP.SecretFields", ids.Quote(h.BearerField))
 	}
 
 	if err := checkPatterns(h.NoEffect); err != nil {
@@ -244,17 +246,17 @@ func (h HTTP) checkHeaderNames() error {
 	switch key := h.KeyHeader; {
 	case key == "":
 	case !headers.ValidName(key):
-		return fmt.Errorf(`HTTP.KeyHeader: %q is not a valid header name; use a name such as "Idempotency-Key", or "-" for none`, key)
+		return fmt.Errorf(`HTTP.KeyHeader: %s is not a valid header name; use a name such as "Idempotency-Key", or "-" for none`, ids.Quote(key))
 	case headers.Connection(key) || headers.Contains([]string{"Authorization", "Content-Type", "Content-Encoding"}, key):
-		return fmt.Errorf(`HTTP.KeyHeader: %q has its own meaning in HTTP and can't carry a key; use the header that the service documents, or "-" for none`, key)
+		return fmt.Errorf(`HTTP.KeyHeader: %s has its own meaning in HTTP and can't carry a key; use the header that the service documents, or "-" for none`, ids.Quote(key))
 	}
 
 	isInvalid := func(name string) bool { return !headers.ValidName(name) }
 	if i := slices.IndexFunc(h.SignificantHeaders, isInvalid); i >= 0 {
-		return fmt.Errorf("HTTP.SignificantHeaders: %q is not a valid header name", h.SignificantHeaders[i])
+		return fmt.Errorf("HTTP.SignificantHeaders: %s is not a valid header name", ids.Quote(h.SignificantHeaders[i]))
 	}
 	if i := slices.IndexFunc(h.KeepHeaders, isInvalid); i >= 0 {
-		return fmt.Errorf("HTTP.KeepHeaders: %q is not a valid header name", h.KeepHeaders[i])
+		return fmt.Errorf("HTTP.KeepHeaders: %s is not a valid header name", ids.Quote(h.KeepHeaders[i]))
 	}
 	return nil
 }

@@ -67,7 +67,7 @@ func (b *bookmark) restore(ctx context.Context, log store.WorkerStore, text stri
 		ms, err := strconv.ParseInt(at, 10, 64)
 		job, ok := ids.Job(event)
 		if err != nil || !ok {
-			return fmt.Errorf("invalid bookmark %.80q; Options.Bookmark must be a result of Worker.Bookmark", part)
+			return fmt.Errorf("invalid bookmark %s; Options.Bookmark must be a result of Worker.Bookmark", ids.Quote(part))
 		}
 
 		h, err := log.Load(ctx, job)

@@ -108,7 +108,7 @@ func (w *Worker) Call(ctx context.Context, job, name string, request intent.Patt
 func (w *Worker) call(ctx context.Context, run *Job, job, name string, request intent.Pattern, fn func(context.Context) error) (answer, err error) {
 	call, err := w.newCall(ctx, ids.Action(job, name), request)
 	if err != nil {
-		err = fmt.Errorf("action %.320q: %w", ids.Action(job, name), withoutNoEffect(err))
+		err = fmt.Errorf("action %s: %w", ids.QuoteID(ids.Action(job, name)), withoutNoEffect(err))
 		return err, err
 	}
 	call.Perform = func(sdkCtx context.Context, want engine.Request) (engine.Outcome, error) {
@@ -169,8 +169,8 @@ func (w *Worker) newCall(ctx context.Context, action string, request intent.Patt
 func (w *Worker) recordedOutcome(ctx context.Context, job, name string, call *sdkcall.Call) error {
 	out, err := w.engine.Action(ctx, job, name)
 	if errors.Is(err, intentlog.ErrNotRecorded) {
-		return fmt.Errorf("action %q: %w: want %q for target %q; check that the SDK uses Worker.Client and the function's context",
-			call.Action, intentlog.ErrNoRequest, call.Pattern, call.Target)
+		return fmt.Errorf("action %s: %w: want %s for target %s; check that the SDK uses Worker.Client and the function's context",
+			ids.QuoteID(call.Action), intentlog.ErrNoRequest, ids.Quote(call.Pattern.String()), ids.QuoteID(call.Target))
 	}
 	if err != nil || out.IsPlaceholder {
 		return errorOf(out, err)

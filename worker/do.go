@@ -152,7 +152,7 @@ func (w *Worker) perform(ctx context.Context, run *Job, job string, want engine.
 // gaveUp returns the error for a caller whose context has ended. It doesn't wrap the context's
 // cause, which may be the outcome of another action, as in an errgroup.
 func (w *Worker) gaveUp(ctx context.Context, action string) error {
-	return fmt.Errorf("action %.320q: %w", action, w.engine.ExplainDelay(ctx.Err()))
+	return fmt.Errorf("action %s: %w", ids.QuoteID(action), w.engine.ExplainDelay(ctx.Err()))
 }
 
 // Enqueue records an action for [Worker.Run] to perform, and returns without waiting for its

@@ -100,7 +100,7 @@ func (w *Worker) Job(ctx context.Context, job string, fn func(context.Context, *
 // its data, there is no value, and the error matches [intentlog.ErrJobDone].
 func JobResult[T any](ctx context.Context, w *Worker, job string, fn func(context.Context, *Job) (T, error)) (T, error) {
 	var zero T
-	what := fmt.Sprintf("result of job %.320q", job)
+	what := fmt.Sprintf("result of job %s", ids.QuoteID(job))
 
 	text, err := w.runJob(ctx, job, func(ctx context.Context, j *Job) ([]byte, error) {
 		result, err := fn(ctx, j)
@@ -399,7 +399,7 @@ func Compute[T any](ctx context.Context, j *Job, name string, fn func(context.Co
 	}
 	name = strings.Clone(name) // The run keeps it.
 	ctx = j.contextFor(ctx, step{name: name, kind: computationStep})
-	what := fmt.Sprintf("result of computation %.320q", name)
+	what := fmt.Sprintf("result of computation %s", ids.QuoteID(name))
 
 	var text []byte
 	var known bool
@@ -437,7 +437,7 @@ func Compute[T any](ctx context.Context, j *Job, name string, fn func(context.Co
 	}
 	_, reused := j.computed.LoadOrStore(name, true)
 	if reused {
-		return zero, fmt.Errorf("computation %.320q of job %q: %w; give each computation its own name, for example with a step number", name, j.id, intentlog.ErrActionReused)
+		return zero, fmt.Errorf("computation %s of job %q: %w; give each computation its own name, for example with a step number", ids.QuoteID(name), j.id, intentlog.ErrActionReused)
 	}
 	return result, nil
 }

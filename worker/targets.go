@@ -101,7 +101,7 @@ func (all *targets) newService(name string, t intentlog.Target) (*engine.Service
 		err = httpcall.ErrNoBase
 	}
 	if err != nil {
-		return nil, fmt.Errorf("target %.320q: %w", name, err)
+		return nil, fmt.Errorf("target %s: %w", ids.QuoteID(name), err)
 	}
 
 	all.warnShortRetention(name, t.Contract)

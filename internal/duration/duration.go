@@ -11,6 +11,8 @@ import (
 	"regexp"
 	"strings"
 	"time"
+
+	"github.com/intentlog/intentlog/internal/ids"
 )
 
 // Check returns an error unless d is zero, which selects the default, or at least least. name is
@@ -33,7 +35,7 @@ func Parse(text string) (time.Duration, error) {
 
 	parsed, err := time.ParseDuration(number)
 	if err != nil || parsed < 0 || parsed > math.MaxInt64/unit {
-		return 0, fmt.Errorf("invalid duration %.40q: use a value such as 2h or 30d", text)
+		return 0, fmt.Errorf("invalid duration %s: use a value such as 2h or 30d", ids.Quote(text))
 	}
 	return parsed * unit, nil
 }

@@ -199,7 +199,7 @@ func actionError(action string, err error) error {
 	if err == nil {
 		return nil
 	}
-	return fmt.Errorf("action %.320q: %w", action, err)
+	return fmt.Errorf("action %s: %w", ids.QuoteID(action), err)
 }
 
 // requestEvent returns the event that records a request. svc is nil if the target is unknown. An

@@ -79,7 +79,7 @@ func (e *Engine) GiveUp(ctx context.Context, job, by, reason string) error {
 		return j.append(ctx, history.Claim{}, completedEvent(GivenUp(by, reason)))
 	})
 	if err != nil {
-		return fmt.Errorf("give up job %.320q: %w", job, err)
+		return fmt.Errorf("give up job %s: %w", ids.QuoteID(job), err)
 	}
 	return nil
 }

@@ -31,7 +31,7 @@ func (e *Engine) PrepareDelete(ctx context.Context, job string) (exists bool, er
 	switch {
 	case errors.Is(err, store.ErrCorrupt):
 	case err != nil:
-		return false, fmt.Errorf("read job %.320q: %w", job, err)
+		return false, fmt.Errorf("read job %s: %w", ids.QuoteID(job), err)
 	case h.Events == 0:
 		return false, nil
 	default:

@@ -39,7 +39,7 @@ func ResolutionOf(hold string, r intentlog.Resolution) (history.Resolution, erro
 func (e *Engine) Resolve(ctx context.Context, r history.Resolution) error {
 	job, ok := ids.Job(r.Hold)
 	if !ok {
-		return fmt.Errorf("%w: %.320q is not a hold ID; use the ID field of a Hold or a HeldError", intentlog.ErrNotHeld, r.Hold)
+		return fmt.Errorf("%w: %s is not a hold ID; use the ID field of a Hold or a HeldError", intentlog.ErrNotHeld, ids.QuoteID(r.Hold))
 	}
 	if err := r.Check(); err != nil {
 		return fmt.Errorf("%w: %w", intent.ErrInvalid, err)
@@ -58,7 +58,7 @@ func (e *Engine) Resolve(ctx context.Context, r history.Resolution) error {
 		case j.madeClaim(): // An unacknowledged append was stored after all.
 			return nil
 		case a == nil:
-			return fmt.Errorf("%w: %.320q was resolved or replaced, or never existed; get the current ID from the HeldError that Receipt returns", intentlog.ErrNotHeld, r.Hold)
+			return fmt.Errorf("%w: %s was resolved or replaced, or never existed; get the current ID from the HeldError that Receipt returns", intentlog.ErrNotHeld, ids.QuoteID(r.Hold))
 		}
 
 		s := j.resolverOf(a)

@@ -44,11 +44,11 @@ func (e *Engine) Pause(ctx context.Context, pattern, by, why string, until time.
 		return true, nil
 	})
 	if err != nil {
-		return fmt.Errorf("pause %.320q: %w", pattern, err)
+		return fmt.Errorf("pause %s: %w", ids.QuoteID(pattern), err)
 	}
 
 	if err := e.awaitPause(ctx, strings.TrimSpace(pattern)); err != nil {
-		return fmt.Errorf("pause %.320q: it is recorded, but may not hold, so pause again: %w", pattern, err)
+		return fmt.Errorf("pause %s: it is recorded, but may not hold, so pause again: %w", ids.QuoteID(pattern), err)
 	}
 	return nil
 }
@@ -87,7 +87,7 @@ func (e *Engine) Resume(ctx context.Context, pattern, by, why string) (*history.
 		return lasting != nil, nil
 	})
 	if err != nil {
-		return nil, fmt.Errorf("resume %.320q: %w", pattern, err)
+		return nil, fmt.Errorf("resume %s: %w", ids.QuoteID(pattern), err)
 	}
 
 	if len(lasting) == 0 {
@@ -97,7 +97,7 @@ func (e *Engine) Resume(ctx context.Context, pattern, by, why string) (*history.
 		err = fmt.Errorf("nothing is sent until you resume %q too, because %s", wider.Target, wider)
 	}
 	if err != nil {
-		return ended, fmt.Errorf("resume %.320q: %w", pattern, err)
+		return ended, fmt.Errorf("resume %s: %w", ids.QuoteID(pattern), err)
 	}
 	return ended, nil
 }

@@ -332,7 +332,7 @@ func checkComputationName(name string) error {
 	case len(name) > maxLength:
 		return fmt.Errorf("%w: computation name has %d bytes, but the limit is %d; use a step number or a hash instead", intent.ErrInvalid, len(name), maxLength)
 	case !utf8.ValidString(name): // JSON would change it, and a later run wouldn't find the result.
-		return fmt.Errorf("%w: computation name %.320q is not UTF-8; encode it, for example in hexadecimal", intent.ErrInvalid, name)
+		return fmt.Errorf("%w: computation name %s is not UTF-8; encode it, for example in hexadecimal", intent.ErrInvalid, ids.QuoteID(name))
 	}
 	return nil
 }

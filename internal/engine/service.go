@@ -84,7 +84,7 @@ func (s *Service) leaseFor(f decide.Facts) time.Duration {
 // Service returns the service of a target.
 func (e *Engine) Service(ctx context.Context, target string) (svc *Service, err error) {
 	if e.Options.Services == nil {
-		return nil, fmt.Errorf("%w: %.320q", intentlog.ErrUnknownTarget, target)
+		return nil, fmt.Errorf("%w: %s", intentlog.ErrUnknownTarget, ids.QuoteID(target))
 	}
 
 	err = protect.Call("FindTarget", func() (err error) {
@@ -92,7 +92,7 @@ func (e *Engine) Service(ctx context.Context, target string) (svc *Service, err 
 		return err
 	})
 	if _, panicked := errors.AsType[*protect.PanicError](err); panicked {
-		err = fmt.Errorf("%w: %.320q: %w", intentlog.ErrUnknownTarget, target, err)
+		err = fmt.Errorf("%w: %s: %w", intentlog.ErrUnknownTarget, ids.QuoteID(target), err)
 	}
 	return svc, err
 }
@@ -190,7 +190,7 @@ func (s *Service) admit(req *history.Request) error {
 }
 
 func invalidError(action string, err error) error {
-	return fmt.Errorf("%w %q: %w", intent.ErrInvalid, action, err)
+	return fmt.Errorf("%w %s: %w", intent.ErrInvalid, ids.QuoteID(action), err)
 }
 
 // terms returns the terms that apply to a recorded request now: the weaker of the recorded ones and
@@ -265,8 +265,8 @@ func adviceFor(a *history.Action, want *Request) string {
 	if a.Target() == want.Target {
 		return adviceOnRepeating(a)
 	}
-	return fmt.Sprintf("the recorded action is for target %.320q, not %.320q; if it is another tenant's, %s; otherwise, %s",
-		a.Target(), want.Target, TenantAdvice, adviceOnRepeating(a))
+	return fmt.Sprintf("the recorded action is for target %s, not %s; if it is another tenant's, %s; otherwise, %s",
+		ids.QuoteID(a.Target()), ids.QuoteID(want.Target), TenantAdvice, adviceOnRepeating(a))
 }
 
 // TenantAdvice says what to do if an action's ID is already used by another tenant.

@@ -21,7 +21,7 @@ func Match(ctx context.Context, log store.Store, name string) ([]string, error) 
 	parent, isRange := strings.CutSuffix(name, "/*")
 	switch {
 	case strings.Contains(parent, "*"):
-		return nil, decide.Mark(fmt.Errorf("%.250q has a * that is not its whole last part, as in acme/ann/*", name), intent.ErrInvalid)
+		return nil, decide.Mark(fmt.Errorf("%s has a * that is not its whole last part, as in acme/ann/*", ids.QuoteID(name)), intent.ErrInvalid)
 	case isRange && (parent == "" || strings.HasSuffix(parent, "/")):
 		// Jobs such as acme//order-1 can exist, but they belong to everyone who had no ID.
 		return nil, noMatch(name, "the ID before /* is empty")
@@ -50,5 +50,5 @@ func Match(ctx context.Context, log store.Store, name string) ([]string, error) 
 }
 
 func noMatch(name, why string) error {
-	return decide.Mark(fmt.Errorf("%.250q matches no job: %s", name, why), intentlog.ErrNotRecorded)
+	return decide.Mark(fmt.Errorf("%s matches no job: %s", ids.QuoteID(name), why), intentlog.ErrNotRecorded)
 }

@@ -89,13 +89,13 @@ func checkField(name, value string) error {
 	switch {
 	case name == "" || !nameByte.ContainsAll(name) || strings.EqualFold(name[:min(len(name), len(reservedPrefix))], reservedPrefix):
 		withoutValue := strings.SplitAfter(name, ":")[0] // The name may be a whole line, with a credential.
-		return fmt.Errorf("header name %.320q is not allowed; use letters, digits and - _ . and don't begin with Intentlog-", withoutValue)
+		return fmt.Errorf("header name %s is not allowed; use letters, digits and - _ . and don't begin with Intentlog-", ids.Quote(withoutValue))
 	case Connection(name):
-		return fmt.Errorf("header %.320q is specific to one connection, and can't be recorded; remove it", name)
+		return fmt.Errorf("header %s is specific to one connection, and can't be recorded; remove it", ids.Quote(name))
 	case valueByte.ContainsAll(value):
 		return nil
 	case strings.TrimSpace(value) != value || !utf8.ValidString(value) || strings.ContainsFunc(value, unicode.IsControl):
-		return fmt.Errorf("value of header %.320q must be UTF-8 without control characters or surrounding spaces", name)
+		return fmt.Errorf("value of header %s must be UTF-8 without control characters or surrounding spaces", ids.Quote(name))
 	}
 	return nil
 }
@@ -106,7 +106,7 @@ func checkField(name, value string) error {
 func CheckSecrets(path string, header http.Header) error {
 	for name := range header {
 		if Secret(name) {
-			return fmt.Errorf("header %.320q may carry a credential, which can't be recorded; set it in Target.Auth, or on the request that you pass to Claim.Do", name)
+			return fmt.Errorf("header %s may carry a credential, which can't be recorded; set it in Target.Auth, or on the request that you pass to Claim.Do", ids.Quote(name))
 		}
 	}
 
@@ -117,8 +117,8 @@ func CheckSecrets(path string, header http.Header) error {
 			name = plain // as the service reads it
 		}
 		if SecretParameter(name, value) {
-			return fmt.Errorf("query parameter %.320q may carry a credential, which can't be recorded; set it in Target.Auth, or on the request that you pass to Claim.Do; "+
-				"if all of the target's requests go to one URL, you can also leave the path empty, and put that URL in Target.Base or in that request", name)
+			return fmt.Errorf("query parameter %s may carry a credential, which can't be recorded; set it in Target.Auth, or on the request that you pass to Claim.Do; "+
+				"if all of the target's requests go to one URL, you can also leave the path empty, and put that URL in Target.Base or in that request", ids.Quote(name))
 		}
 	}
 	return nil

@@ -8,6 +8,8 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+
+	"github.com/intentlog/intentlog/internal/ids"
 )
 
 // A RawField is one name=value pair of a form, or one member of a JSON object, in its original
@@ -100,7 +102,7 @@ func Set(contentType string, body []byte, name, value string) ([]byte, error) {
 		object, _ := json.Marshal(map[string]string{name: value}) // strings always encode
 		text = object[1 : len(object)-1]
 	default:
-		return nil, fmt.Errorf("field %q: a body of type %q is neither a form nor a JSON object", name, contentType)
+		return nil, fmt.Errorf("field %s: a body of type %s is neither a form nor a JSON object", ids.Quote(name), ids.Quote(contentType))
 	}
 
 	body, _ = Cut(contentType, body, []string{name})

@@ -49,7 +49,7 @@ func adviceOnLength(limit int) string {
 // that JOB/NAME is unambiguous.
 func CheckName(s string) error {
 	if strings.Contains(s, "/") {
-		return fmt.Errorf("action name %.320q has a slash, which is allowed only in job IDs; put a text from another system in the job ID, with intent.ID; %s", s, dontReplace)
+		return fmt.Errorf("action name %s has a slash, which is allowed only in job IDs; put a text from another system in the job ID, with intent.ID; %s", QuoteID(s), dontReplace)
 	}
 	return Check("action name", s, MaxName)
 }
@@ -77,7 +77,7 @@ func CheckAction(job, name string) error {
 // names.
 func CheckSame(action, job, name string) error {
 	if id := Action(job, name); action != "" && action != id {
-		return fmt.Errorf("Intent.Action is %.320q, but the call is for %.320q; leave it empty, or change it with Intent.WithAction", action, id)
+		return fmt.Errorf("Intent.Action is %s, but the call is for %s; leave it empty, or change it with Intent.WithAction", QuoteID(action), QuoteID(id))
 	}
 	return nil
 }
@@ -175,13 +175,4 @@ func isUUID(s string) bool {
 		s = rest
 	}
 	return len(s) == 12 && hexByte.ContainsAll(s)
-}
-
-// Quote quotes a name or a pattern for the error that refuses it. The mistake is often a whole URL,
-// which may contain a password, so Quote leaves out whatever follows its scheme.
-func Quote(text string) string {
-	if scheme, _, isURL := strings.Cut(text, "://"); isURL {
-		text = scheme + "://..."
-	}
-	return fmt.Sprintf("%.320q", text)
 }

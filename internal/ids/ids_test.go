@@ -92,3 +92,17 @@ func TestOwnerInvalid(t *testing.T) {
 		require.False(t, ok, name)
 	}
 }
+
+func TestHide(t *testing.T) {
+	for text, want := range map[string]string{
+		"ann@example.com":          "ann@example.com",
+		"POST /queues?wait=1":      "POST /queues?wait=1",
+		"postgres://app:pw@db":     "postgres://...",
+		"app:p@w\n@db":             "app:...",
+		"host=db Password = 'p w'": "host=db Password =...",
+		"pwd=x url=https://db":     "pwd=...",
+	} {
+		require.Equal(t, want, ids.HideID(text))
+	}
+	require.Equal(t, "gid://shop/Order/17", ids.HideID("gid://shop/Order/17"))
+}

@@ -42,7 +42,7 @@ func CheckPattern(pattern string) error {
 	case pattern == "":
 		return errors.New("the target is empty; name one, or use * for all")
 	case prefix != "" && Check("target", prefix, Max) != nil:
-		return fmt.Errorf("no target can be named %.320q; a name has up to %d ASCII letters, digits and . _ : / -, and only a final * stands for any rest", pattern, Max)
+		return fmt.Errorf("no target can be named %s; a name has up to %d ASCII letters, digits and . _ : / -, and only a final * stands for any rest", QuoteID(pattern), Max)
 	}
 	return nil
 }

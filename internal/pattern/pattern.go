@@ -84,7 +84,7 @@ func (p Pattern) check() error {
 	withoutWildcards := wildcard.ReplaceAllString(restWildcard.ReplaceAllString(p.Path, "/"), "x")
 	switch {
 	case strings.Trim(p.Method, "ABCDEFGHIJKLMNOPQRSTUVWXYZ") != "":
-		return fmt.Errorf("write the method %.320q in upper case", p.Method)
+		return fmt.Errorf("write the method %s in upper case", ids.Quote(p.Method))
 	case p.Path != "" && p.Path[0] != '/':
 		return errors.New("the path is relative to the target's Base and must begin with a slash")
 	case strings.ContainsAny(withoutWildcards, "{}"):
@@ -96,7 +96,7 @@ func (p Pattern) check() error {
 	}
 	for name := range p.Header {
 		if !httpguts.ValidHeaderFieldName(name) {
-			return fmt.Errorf("%.320q is not a valid header name", name)
+			return fmt.Errorf("%s is not a valid header name", ids.Quote(name))
 		}
 	}
 	return nil

@@ -17,6 +17,7 @@ import (
 	"github.com/intentlog/intentlog/internal/headers"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/httpcall"
+	"github.com/intentlog/intentlog/internal/ids"
 	"github.com/intentlog/intentlog/internal/pattern"
 	"github.com/intentlog/intentlog/internal/protect"
 	"github.com/intentlog/intentlog/receipt"
@@ -155,6 +156,6 @@ func (c *Call) CheckRecorded(in intent.Intent) error {
 	if in.Target != c.Target { // Receipt could return another tenant's outcome.
 		advice = "if the recorded action is another tenant's, " + engine.TenantAdvice + "; otherwise, " + advice
 	}
-	return fmt.Errorf("action %q: %w: %s for target %q doesn't match %q for target %q; %s",
-		c.Action, intentlog.ErrMismatch, recorded.Describe([]string{p.String()}, secretFields), in.Target, p, c.Target, advice)
+	return fmt.Errorf("action %s: %w: %s for target %s doesn't match %s for target %s; %s",
+		ids.QuoteID(c.Action), intentlog.ErrMismatch, recorded.Describe([]string{p.String()}, secretFields), ids.QuoteID(in.Target), ids.Quote(p.String()), ids.QuoteID(c.Target), advice)
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/httpbody"
 	"github.com/intentlog/intentlog/internal/httpcall"
+	"github.com/intentlog/intentlog/internal/ids"
 	"github.com/intentlog/intentlog/internal/pattern"
 )
 
@@ -265,16 +266,16 @@ func (r request) errOutsideCall(owners []*httpcall.Service) error {
 // pattern of its Call.
 func (r request) errNotTheAction(call *Call, owners []*httpcall.Service) error {
 	what, noEffect := r.describe(owners, call.Pattern.String())
-	problem := fmt.Sprintf("doesn't match %q, the pattern of action %q. If this request is the action, correct the pattern",
-		call.Pattern, call.Action)
+	problem := fmt.Sprintf("doesn't match %s, the pattern of action %s. If this request is the action, correct the pattern",
+		ids.Quote(call.Pattern.String()), ids.QuoteID(call.Action))
 
 	if _, inTarget := r.relativeTo(call.Service); inTarget {
 		// Another target may have a longer Base, but the pattern was compared relative to this one.
 		what, noEffect = r.describe([]*httpcall.Service{call.Service}, call.Pattern.String())
 	} else {
-		problem = fmt.Sprintf("isn't under the Base of target %q (at %s), where action %q expects %q. "+
+		problem = fmt.Sprintf("isn't under the Base of target %s (at %s), where action %s expects %s. "+
 			"If this request is the action, correct the pattern's target or Target.Base",
-			call.Target, call.Service.Origin(), call.Action, call.Pattern)
+			ids.QuoteID(call.Target), call.Service.Origin(), ids.QuoteID(call.Action), ids.Quote(call.Pattern.String()))
 	}
 
 	return fmt.Errorf("%w: %s %s. If it is another effect, give it a Call of its own or run the SDK's method in Target.Send. "+

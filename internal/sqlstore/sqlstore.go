@@ -22,7 +22,7 @@ func Request(job, action string, in intent.Intent) (string, error) {
 
 	in.Action = ids.Action(job, action)
 	if in.Target == "" {
-		return "", fmt.Errorf("%w %q: no target: set Intent.Target to a name in Options.Targets", intent.ErrInvalid, in.Action)
+		return "", fmt.Errorf("%w %s: no target: set Intent.Target to a name in Options.Targets", intent.ErrInvalid, ids.QuoteID(in.Action))
 	}
 	return history.Request{Intent: in}.Encode()
 }

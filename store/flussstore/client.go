@@ -9,6 +9,7 @@ import (
 	"github.com/intentlog/intentlog/internal/fluss"
 	"github.com/intentlog/intentlog/internal/fluss/record"
 	"github.com/intentlog/intentlog/internal/fluss/wire"
+	"github.com/intentlog/intentlog/internal/ids"
 	"github.com/intentlog/intentlog/store"
 )
 
@@ -45,11 +46,19 @@ type table interface {
 // ownClient adapts the client of package fluss.
 type ownClient struct{ *fluss.Client }
 
-// checkBootstrap refuses the fluss:// address that intentctl takes. The error doesn't quote it,
-// because it may contain a password.
+// checkBootstrap refuses the fluss:// address that intentctl takes, and any other connection string.
+// The error doesn't quote it, because it may contain a password.
 func checkBootstrap(bootstrap string) error {
-	if strings.Contains(bootstrap, "://") {
+	if ids.Hide(bootstrap) != bootstrap {
 		return errors.New("the address is a URL: pass only HOST:PORT, or several separated by commas, and set Database, Table, User and the rest in Options")
+	}
+	return nil
+}
+
+// checkNames refuses a connection string in place of a name, which other errors would quote.
+func checkNames(o Options) error {
+	if ids.Hide(o.Database) != o.Database || ids.Hide(o.Table) != o.Table {
+		return errors.New("Options.Database or Options.Table is a URL or a connection string: set it to a name")
 	}
 	return nil
 }

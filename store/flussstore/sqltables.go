@@ -268,11 +268,11 @@ type Projection struct {
 // It returns store.ErrNotFound if the table doesn't exist, and [ErrUnfit] if its columns, key or
 // merge engine differ from those of [DDL].
 func OpenProjection(ctx context.Context, bootstrap string, opts *Options) (*Projection, error) {
-	if err := checkBootstrap(bootstrap); err != nil {
+	o := opts.withDefaults()
+	if err := errors.Join(checkBootstrap(bootstrap), checkNames(o)); err != nil {
 		return nil, fmt.Errorf("open projection: %w", err)
 	}
 
-	o := opts.withDefaults()
 	c := newClient(bootstrap, o)
 	path := fluss.Path{Database: o.Database, Table: eventsTableName}
 	t, err := openTable(ctx, c, path, eventsDescriptor(o.Buckets, o.Replicas), o.Create)

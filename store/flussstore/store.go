@@ -99,6 +99,9 @@ var (
 // [runbook]: https://github.com/intentlog/intentlog/blob/main/docs/operations.md#intentloglogregressed
 func Open(ctx context.Context, bootstrap string, opts *Options) (*Store, error) {
 	o := opts.withDefaults()
+	if err := checkNames(o); err != nil {
+		return nil, fmt.Errorf("open log: %w", err)
+	}
 	if err := errors.Join(checkBootstrap(bootstrap), o.check()); err != nil {
 		return nil, fmt.Errorf("open log %s.%s: %w", o.Database, o.Table, err)
 	}

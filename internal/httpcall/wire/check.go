@@ -6,6 +6,8 @@ import (
 	"net/http"
 
 	"golang.org/x/net/http/httpguts"
+
+	"github.com/intentlog/intentlog/internal/ids"
 )
 
 // Check returns an error for a request that net/http would refuse before connecting. Such a refusal
@@ -21,13 +23,13 @@ func Check(req *http.Request) error {
 	case req.Header == nil:
 		return errors.New("request has a nil header")
 	case req.Method != "" && !httpguts.ValidHeaderFieldName(req.Method): // both are tokens
-		return fmt.Errorf("method %q is not a token", req.Method)
+		return fmt.Errorf("method %s is not a token", ids.Quote(req.Method))
 	}
 
 	for _, fields := range []http.Header{req.Header, req.Trailer} {
 		for name, values := range fields {
 			if !httpguts.ValidHeaderFieldName(name) {
-				return fmt.Errorf("header name %q is not a token", name)
+				return fmt.Errorf("header name %s is not a token", ids.Quote(name))
 			}
 			for _, value := range values {
 				if !httpguts.ValidHeaderFieldValue(value) {

@@ -22,6 +22,7 @@ import (
 	"github.com/intentlog/intentlog/internal/httpbody"
 	"github.com/intentlog/intentlog/internal/httpcall"
 	"github.com/intentlog/intentlog/internal/httpreq"
+	"github.com/intentlog/intentlog/internal/ids"
 	"github.com/intentlog/intentlog/internal/pattern"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/receipt/provider"
@@ -74,7 +75,7 @@ func parseConfig(text []byte) (*config, error) {
 	c := &config{token: token, retention: time.Duration(file.Retention), targets: intentlog.Targets{}, services: map[string]*httpcall.Service{}}
 	for name, t := range file.Targets {
 		if name == "" || name == "-" {
-			return nil, fmt.Errorf("target name %q is reserved; choose another", name)
+			return nil, fmt.Errorf("target name %s is reserved; choose another", ids.Quote(name))
 		}
 		target, err := t.target()
 		c.targets[name] = target
@@ -83,7 +84,7 @@ func parseConfig(text []byte) (*config, error) {
 			err = errors.Join(target.Contract.Check(), c.services[name].Check())
 		}
 		if err != nil {
-			return nil, fmt.Errorf("target %q: %w", name, err)
+			return nil, fmt.Errorf("target %s: %w", ids.Quote(name), err)
 		}
 	}
 	return c, nil
@@ -123,7 +124,7 @@ func (t targetJSON) target() (target intentlog.Target, err error) {
 	case "at_most_once":
 		target.InDoubt = intentlog.AtMostOnce
 	default:
-		return target, fmt.Errorf("in_doubt is %q; use at_least_once or at_most_once, or omit it to hold the action", t.InDoubt)
+		return target, fmt.Errorf("in_doubt is %s; use at_least_once or at_most_once, or omit it to hold the action", ids.Quote(t.InDoubt))
 	}
 
 	// If clients bring their own credentials, a 401 concerns only one of them. Leaving Auth unset
@@ -190,7 +191,7 @@ func parseContract(text json.RawMessage) (receipt.Contract, error) {
 	if builtIn := builtInContracts[name]; builtIn != nil {
 		return builtIn(), nil
 	}
-	return receipt.Contract{}, fmt.Errorf("%q isn't a built-in contract; describe your own in an object, or use one of %s", name, strings.Join(slices.Sorted(maps.Keys(builtInContracts)), ", "))
+	return receipt.Contract{}, fmt.Errorf("%s isn't a built-in contract; describe your own in an object, or use one of %s", ids.Quote(name), strings.Join(slices.Sorted(maps.Keys(builtInContracts)), ", "))
 }
 
 // contractJSON is the JSON form of a [receipt.Contract].
@@ -241,7 +242,7 @@ func (j contractJSON) contract() (receipt.Contract, error) {
 	}
 	if j.ServiceHeader != "" {
 		if !httpguts.ValidHeaderFieldName(j.ServiceHeader) {
-			return c, fmt.Errorf("service_header %q is not the name of a header; give only the name, such as Request-Id", j.ServiceHeader)
+			return c, fmt.Errorf("service_header %s is not the name of a header; give only the name, such as Request-Id", ids.Quote(j.ServiceHeader))
 		}
 		c.HTTP.FromService = func(resp receipt.Response) bool { return resp.Header.Get(j.ServiceHeader) != "" }
 		c.HTTP.FromServiceHint = "the header " + j.ServiceHeader + " (service_header)"
@@ -262,7 +263,7 @@ func (j contractJSON) contract() (receipt.Contract, error) {
 	for value, name := range j.Outcomes {
 		outcome, ok := map[string]error{"confirmed": nil, "pending": receipt.ErrPending, "rejected": receipt.ErrRejected}[name]
 		if !ok {
-			return c, fmt.Errorf("outcomes maps %q to %q; use confirmed, pending or rejected", value, name)
+			return c, fmt.Errorf("outcomes maps %s to %s; use confirmed, pending or rejected", ids.Quote(value), ids.Quote(name))
 		}
 		outcomes[value] = outcome
 	}
@@ -309,6 +310,9 @@ func decodeStrictly(text []byte, v any) error {
 	decoder := json.NewDecoder(bytes.NewReader(text))
 	decoder.DisallowUnknownFields()
 	if err := decoder.Decode(v); err != nil {
+		if name, ok := strings.CutPrefix(err.Error(), "json: unknown field "); ok {
+			return errors.New("json: unknown field " + ids.Quote(strings.Trim(name, `"`)))
+		}
 		return err
 	}
 	if _, err := decoder.Token(); err != io.EOF {

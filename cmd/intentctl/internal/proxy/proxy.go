@@ -166,7 +166,7 @@ func (p *proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case r.Method == http.MethodPost && r.RequestURI == "/-/report":
 		p.update(w, r, p.worker.Report)
 	case service == nil:
-		writeError(w, http.StatusNotFound, "invalid", fmt.Errorf("target %.200q isn't in the proxy's configuration; use /TARGET/PATH, POST /-/cancel or POST /-/report", target))
+		writeError(w, http.StatusNotFound, "invalid", fmt.Errorf("target %s isn't in the proxy's configuration; use /TARGET/PATH, POST /-/cancel or POST /-/report", ids.Quote(target)))
 	case r.Header[actionHeader] != nil:
 		p.perform(w, r, target, path)
 	default:
