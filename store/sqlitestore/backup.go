@@ -27,7 +27,7 @@ import (
 //
 // [procedure for a restore]: https://github.com/intentlog/intentlog/blob/main/docs/backups.md#backup-and-restore
 func (s *Store) Backup(ctx context.Context, to string) (err error) {
-	defer wrap(&err, "back up log %s to %s", s.path, to)
+	defer wrap(&err, "back up log %s to %s", s.path, displayPath(to))
 	path, err := locate(to)
 	if err != nil {
 		return err

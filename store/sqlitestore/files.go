@@ -10,11 +10,14 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"time"
+	"unicode"
 
 	"github.com/gofrs/flock"
 
+	"github.com/intentlog/intentlog/internal/ids"
 	"github.com/intentlog/intentlog/internal/sqlitedriver"
 	"github.com/intentlog/intentlog/store"
 )
@@ -37,7 +40,7 @@ func locate(path string) (string, error) {
 		return "", errors.New("the path is empty: configure the absolute path of the log's file")
 	}
 	if strings.HasPrefix(path, ":") || strings.HasPrefix(path, "file:") {
-		return "", fmt.Errorf("%q is not a file path: use sqlitestore.New for a data source name, or package memstore for a log in memory", path)
+		return "", fmt.Errorf("%s is not a file path: use sqlitestore.New for a data source name, or package memstore for a log in memory", ids.Quote(path))
 	}
 	if info, err := os.Stat(path); err == nil && info.IsDir() {
 		return "", fmt.Errorf("%w: %s is a directory", store.ErrWrongLog, path)
@@ -49,6 +52,9 @@ func locate(path string) (string, error) {
 	}
 
 	dir, err := filepath.EvalSymlinks(filepath.Dir(abs))
+	if err != nil && mayHavePassword(path) { // The error would quote a part of the path.
+		return "", errConnectionString
+	}
 	if err != nil {
 		return "", err
 	}
@@ -61,6 +67,28 @@ func locate(path string) (string, error) {
 		return "", fmt.Errorf("directory %s is world-writable: use a subdirectory with mode 0700, or restrict its mode", dir)
 	}
 	return filepath.Join(dir, filepath.Base(abs)), nil
+}
+
+var errConnectionString = fmt.Errorf("%w, and the path looks like a URL or a connection string: "+
+	"pass the path of a file in an existing directory, or use pgstore.Open for PostgreSQL", store.ErrNotFound)
+
+// mayHavePassword reports whether path looks like the address of another kind of database.
+func mayHavePassword(path string) bool {
+	path = strings.TrimPrefix(path, filepath.VolumeName(path)) // The C in C:\Users\ann@corp is no user.
+	return ids.Hide(path) != path
+}
+
+func endsInSpace(path string) bool { return strings.TrimRightFunc(path, unicode.IsSpace) != path }
+
+// displayPath returns a path for an error, without a password, and in quotes if its end is invisible.
+func displayPath(path string) string {
+	switch {
+	case mayHavePassword(path):
+		return ids.Hide(path)
+	case endsInSpace(path):
+		return strconv.Quote(path)
+	}
+	return path
 }
 
 // checkFiles returns an error unless the log's files are regular files owned by this user or root.

@@ -27,7 +27,8 @@ import (
 //
 // Take the path from your configuration, and don't derive it from the working directory, as
 // [filepath.Abs] does. A process that starts elsewhere would get an empty log, and send requests
-// again. For that reason, a relative path only opens a log that exists.
+// again. For that reason, a relative path only opens a log that exists. So does a path that ends in
+// white space, which is usually left over from a line in a file of settings.
 //
 // Open upgrades a log in an older format, unless it is opened read-only. It never repairs or
 // replaces one. Its errors include:
@@ -43,7 +44,7 @@ import (
 // So use New for a database with your own tables. Also use New if your process opens the file with
 // another driver, because two copies of SQLite in one process break each other's locks.
 func Open(ctx context.Context, path string, opts *Options) (_ *Store, err error) {
-	defer wrap(&err, "open log %s", path)
+	defer wrap(&err, "open log %s", displayPath(path))
 	s := newStore(opts)
 	if err := s.openFile(ctx, path); err != nil {
 		return nil, s.abort(err)
@@ -135,6 +136,11 @@ func (s *Store) openFile(ctx context.Context, path string) (err error) {
 
 	missing := errors.Is(err, fs.ErrNotExist)
 	switch {
+	case missing && endsInSpace(path):
+		return fmt.Errorf("%w, and its name ends in white space, such as the CR of a Windows line ending: remove that from your configuration, "+
+			"because a new log would send the old one's requests again", store.ErrNotFound)
+	case missing && !filepath.IsAbs(path) && mayHavePassword(path):
+		return errConnectionString
 	case missing && !filepath.IsAbs(path):
 		return relativePathError(path)
 	case s.path == "" || (err != nil && !missing):
