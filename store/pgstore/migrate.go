@@ -12,7 +12,10 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
+
+	"github.com/intentlog/intentlog/internal/ids"
 )
 
 // MigrateOptions configures [Migrate]. The zero value selects the defaults.
@@ -118,13 +121,42 @@ func Migrate(ctx context.Context, url string, opts *MigrateOptions) error {
 		o.Schema = DefaultSchema
 	}
 	if err := migrate(ctx, url, &o); err != nil {
-		return fmt.Errorf("migrate log %s: %w", o.Schema, err)
+		return fmt.Errorf("migrate log %s: %w", ids.Hide(o.Schema), err)
 	}
 	return nil
 }
 
+// parseURL is like [pgxpool.ParseConfig], but keeps passwords out of the errors about a string that
+// isn't a PostgreSQL URL. pgx misses some of those, as in "password = secret".
+func parseURL(url string) (*pgxpool.Config, error) {
+	config, err := pgxpool.ParseConfig(url)
+	if strings.HasPrefix(url, "postgres://") || strings.HasPrefix(url, "postgresql://") {
+		return config, err
+	}
+
+	const advice = "the address is neither a URL that begins with postgres:// nor a list of key=value pairs: correct it"
+	if parseErr, ok := errors.AsType[*pgconn.ParseConfigError](err); ok {
+		if strings.Contains(err.Error(), "failed to parse as") { // The cause quotes a part of the string.
+			return nil, pgconn.NewParseConfigError(ids.Hide(url), advice, nil)
+		}
+		parseErr.ConnString = ids.Hide(url)
+	}
+	if err != nil {
+		return nil, err
+	}
+
+	// pgx reads user:password@host/db?sslmode=disable as one setting, whose name the server would
+	// quote when it refuses it.
+	for name := range config.ConnConfig.RuntimeParams {
+		if ids.Hide(name) != name {
+			return nil, pgconn.NewParseConfigError(ids.Hide(url), advice, nil)
+		}
+	}
+	return config, nil
+}
+
 func migrate(ctx context.Context, url string, o *MigrateOptions) (err error) {
-	config, err := pgxpool.ParseConfig(url) // It removes parameters such as pool_max_conns, which the server would refuse.
+	config, err := parseURL(url) // It removes parameters such as pool_max_conns, which the server would refuse.
 	if err != nil {
 		return err
 	}
@@ -177,6 +209,10 @@ func migrateLocked(ctx context.Context, tx pgx.Tx, o *MigrateOptions) error {
 		return nil
 	}
 	_, err = tx.Exec(ctx, Grants(o.Schema, o.Role, o.Delete), pgx.QueryExecModeSimpleProtocol)
+	if refusal, ok := errors.AsType[*pgconn.PgError](err); ok && ids.Hide(o.Role) != o.Role {
+		// The server quotes the name, and may have truncated it.
+		refusal.Message = fmt.Sprintf("can't grant privileges to %s: pass the name of an existing role", ids.Quote(o.Role))
+	}
 	return err
 }
 
