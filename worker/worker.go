@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"path/filepath"
 	"strings"
 	"sync"
 	"time"
@@ -38,13 +39,14 @@ type Options struct {
 	// WorkerID identifies this worker, so that after a restart it can recover the jobs of its
 	// previous process without waiting for TakeoverAfter. It should be stable across restarts, and
 	// must be unique among running workers. It has the same format as a job ID. Defaults to the
-	// environment variable POD_NAME, or else to the host name.
+	// environment variable POD_NAME followed by the executable's name, as in "shop-0/server", or
+	// to the host name if POD_NAME isn't set.
 	//
-	// On PostgreSQL and Fluss, a worker assumes that another process with the same WorkerID or
-	// POD_NAME is its crashed predecessor, and may take over a request that is still in flight. So
-	// set WorkerID if one pod runs two workers. A host name isn't trusted in that way, and a
-	// restarted worker that uses it waits for TakeoverAfter. Processes that share a SQLite log may
-	// share an ID, because file locks tell them apart.
+	// On PostgreSQL and Fluss, a worker assumes that another process with the same ID is its
+	// crashed predecessor, and may take over a request that is still in flight. So set WorkerID if
+	// one pod runs two workers whose executables have the same name. A host name isn't trusted in
+	// that way, and a restarted worker that uses it waits for TakeoverAfter. Processes that share a
+	// SQLite log may share an ID, because file locks tell them apart.
 	WorkerID string
 	// TakeoverAfter is how long another worker must go without a heartbeat before this worker takes
 	// over its jobs. It must be at least a second, and defaults to 1 minute.
@@ -137,7 +139,7 @@ func Open(ctx context.Context, log store.WorkerStore, opts *Options) (*Worker, e
 	id := cmp.Or(opts.WorkerID, defaultWorkerID())
 	w, err := open(ctx, log, id, opts)
 	if err != nil {
-		return nil, fmt.Errorf("open worker %.320q: %w", id, err)
+		return nil, fmt.Errorf("open worker %s: %w", ids.QuoteID(id), err)
 	}
 	return w, nil
 }
@@ -223,12 +225,16 @@ func open(ctx context.Context, log store.WorkerStore, id string, opts *Options) 
 	return w, nil
 }
 
-// defaultWorkerID returns the name of the pod or the host, as a valid worker ID.
+// defaultWorkerID returns the names of the pod and the executable, or else the name of the host, as
+// a valid worker ID.
 func defaultWorkerID() string {
-	name := os.Getenv("POD_NAME")
-	if name == "" {
-		name, _ = os.Hostname()
+	if pod := os.Getenv("POD_NAME"); pod != "" {
+		// A service and its proxy share a pod, and must not take each other for a predecessor. So a
+		// long or unusual name is hashed, because truncating it could make two IDs equal.
+		return intent.ID(pod + "/" + executableName())
 	}
+
+	name, _ := os.Hostname()
 	name = strings.Map(func(c rune) rune {
 		if ids.Check("", string(c), 1) != nil {
 			return '-'
@@ -239,6 +245,16 @@ func defaultWorkerID() string {
 		return "worker"
 	}
 	return name[:min(len(name), ids.Max)]
+}
+
+// executableName returns the name by which the program was started. It omits the directory, which
+// changes with each "go run". Unlike os.Executable, it doesn't follow a symbolic link, whose target
+// may change with each release, or be shared by several programs.
+func executableName() string {
+	if len(os.Args) == 0 {
+		return ""
+	}
+	return filepath.Base(os.Args[0])
 }
 
 // Log returns the worker's log.

@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"os"
+	"path/filepath"
 	"reflect"
 	"slices"
 	"strings"
@@ -211,7 +213,7 @@ func (l *lab) lookUpJob(ctx context.Context) (o outcome, err error) {
 	if err != nil {
 		return o, err
 	}
-	want := []any{"held", "tickets-0", held + "/followup", "transport"}
+	want := []any{"held", "tickets-0/" + filepath.Base(os.Args[0]), held + "/followup", "transport"}
 	return outcome{int64(len(r.Rows)), formatRow(want)}, expectEqual("rows", r.Fields(), [][]any{want})
 }
 

@@ -34,5 +34,5 @@ spec:
           envFrom: [{secretRef: {name: shop}}]
           env:
             - {name: ADDRESS, value: ":8080"}
-            # The worker's ID. It must be unique, so a second worker in this pod needs its own WorkerID.
+            # With the executable's name, this is the worker's ID. A second copy in this pod needs its own WorkerID.
             - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
