@@ -9,6 +9,7 @@ import (
 
 	"github.com/intentlog/intentlog/internal/decide"
 	"github.com/intentlog/intentlog/internal/engine"
+	"github.com/intentlog/intentlog/internal/ids"
 	"github.com/intentlog/intentlog/internal/ready"
 	"github.com/intentlog/intentlog/receipt"
 )
@@ -60,7 +61,7 @@ func (k *Kind) UnmarshalText(text []byte) error {
 			return nil
 		}
 	}
-	return fmt.Errorf("unknown kind of decision %.320q", text)
+	return fmt.Errorf("unknown kind of decision %s", ids.Quote(text))
 }
 
 // A Decision is what [Recover] has decided about one action. Nothing changes until you call

@@ -10,6 +10,7 @@ import (
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/internal/duration"
 	"github.com/intentlog/intentlog/internal/engine"
+	"github.com/intentlog/intentlog/internal/ids"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
 )
@@ -144,12 +145,12 @@ func (opts *Options) services(lookup ReceiptLookup) (func(context.Context, strin
 		if t.Contract.Lookup == nil {
 			t.Contract.Lookup = lookup
 		} else if lookup != nil {
-			return nil, fmt.Errorf("target %q has its own lookup; set Contract.Lookup to the one that you want, and pass a nil lookup", name)
+			return nil, fmt.Errorf("target %s has its own lookup; set Contract.Lookup to the one that you want, and pass a nil lookup", ids.QuoteID(name))
 		}
 
 		svc, err := opts.service(t)
 		if err := cmp.Or(t.Contract.Check(), err); err != nil {
-			return nil, fmt.Errorf("target %.320q: %w", name, err)
+			return nil, fmt.Errorf("target %s: %w", ids.QuoteID(name), err)
 		}
 		all[name] = svc
 	}
@@ -160,7 +161,7 @@ func (opts *Options) services(lookup ReceiptLookup) (func(context.Context, strin
 	byLog.Contract.HTTP.Stored = func(receipt.Response) bool { return false }
 	return func(_ context.Context, target string) (*engine.Service, error) {
 		if opts.Targets != nil && all[target] == nil {
-			return nil, fmt.Errorf("%w %q: add it to Options.Targets, unless another program recovers it", intentlog.ErrUnknownTarget, target)
+			return nil, fmt.Errorf("%w %s: add it to Options.Targets, unless another program recovers it", intentlog.ErrUnknownTarget, ids.QuoteID(target))
 		}
 		return cmp.Or(all[target], byLog), nil
 	}, nil

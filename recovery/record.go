@@ -12,6 +12,7 @@ import (
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/engine"
 	"github.com/intentlog/intentlog/internal/httpcall"
+	"github.com/intentlog/intentlog/internal/ids"
 	"github.com/intentlog/intentlog/internal/safelog"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
@@ -37,7 +38,7 @@ import (
 // after the response, that response counts as lost. For more control, call Record yourself.
 func Send(ctx context.Context, log store.Store, in intent.Intent, target intentlog.Target, opts *Options) (*receipt.Receipt, error) {
 	if err := ctx.Err(); err != nil {
-		return nil, fmt.Errorf("send %.320q: %w", in.Action, err)
+		return nil, fmt.Errorf("send %s: %w", ids.QuoteID(in.Action), err)
 	}
 	ctx = context.WithoutCancel(ctx)
 
@@ -80,7 +81,7 @@ func Send(ctx context.Context, log store.Store, in intent.Intent, target intentl
 func Record(ctx context.Context, log store.Store, in intent.Intent, target intentlog.Target, opts *Options) (*Claim, error) {
 	svc, err := opts.service(target)
 	if err := cmp.Or(checkContract(target.Contract), err, opts.check(), checkLog(log)); err != nil {
-		return nil, fmt.Errorf("record %.320q: %w", in.Action, err)
+		return nil, fmt.Errorf("record %s: %w", ids.QuoteID(in.Action), err)
 	}
 
 	claim, before, err := opts.engine(log, nil).Record(ctx, in, svc)

@@ -54,7 +54,7 @@ func TestEnqueueQuotesNoPassword(t *testing.T) {
 	require.Contains(t, enqueue("order", "pay", "bank", "POST", "/a b", "{}").Message, "invalid path /a b:")
 }
 
-func TestMigrateQuotesNoPassword(t *testing.T) {
+func TestOpenAndMigrateQuoteNoPassword(t *testing.T) {
 	address := share(t).Database(t, "UTF8")
 	server, err := url.Parse(address)
 	require.NoError(t, err)
@@ -66,6 +66,10 @@ func TestMigrateQuotesNoPassword(t *testing.T) {
 	t.Setenv("PGDATABASE", server.Path[1:])
 
 	for _, text := range passwords.Texts {
+		_, err = pgstore.Open(t.Context(), text, nil)
+		passwords.CheckError(t, err)
+		_, err = pgstore.Open(t.Context(), "port=1", &pgstore.Options{Schema: text})
+		passwords.CheckError(t, err)
 		passwords.CheckError(t, pgstore.Migrate(t.Context(), text, nil))
 		passwords.CheckError(t, pgstore.Migrate(t.Context(), "port=1", &pgstore.MigrateOptions{Schema: text}))
 		passwords.CheckError(t, pgstore.Migrate(t.Context(), address, &pgstore.MigrateOptions{Role: text}))

@@ -15,6 +15,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"github.com/intentlog/intentlog/internal/ids"
 	"github.com/intentlog/intentlog/internal/sqlstore"
 	"github.com/intentlog/intentlog/internal/storeadmin"
 	"github.com/intentlog/intentlog/store"
@@ -95,7 +96,7 @@ var (
 // least 4). Appends to a job that your own transaction has locked use a second pool of that size,
 // and [Options.OnOutcome] uses up to 4 more connections.
 func Open(ctx context.Context, url string, opts *Options) (*Store, error) {
-	config, err := pgxpool.ParseConfig(url)
+	config, err := parseURL(url)
 	if err != nil {
 		return nil, fmt.Errorf("open log: %w", err)
 	}
@@ -146,7 +147,7 @@ func start(ctx context.Context, config *pgxpool.Config, opts *Options) (*Store, 
 	if err != nil {
 		s.closePools()
 		disconnect()
-		return nil, fmt.Errorf("open log %s: %w", s.opts.Schema, err)
+		return nil, fmt.Errorf("open log %s: %w", ids.Hide(s.opts.Schema), err)
 	}
 
 	// One server is a normal setup, which loses nothing when it is killed. So a program without a
