@@ -61,7 +61,7 @@ func (k *Kind) UnmarshalText(text []byte) error {
 			return nil
 		}
 	}
-	return fmt.Errorf("unknown kind of decision %s", ids.Quote(text))
+	return fmt.Errorf("unknown kind of decision %s", ids.Quote(string(text)))
 }
 
 // A Decision is what [Recover] has decided about one action. Nothing changes until you call
