@@ -35,7 +35,8 @@ don't matter, but a short number isn't found inside a longer one. An amount find
 any spelling, and a word may be the name of the field that has another, as in "invoice 41007".
 
 Holds come first, then whole values. Last come matches of only some digits of a number, or of digits
-that are grouped otherwise. Up to ten near misses follow, which aren't counted or exported.
+that are grouped otherwise. Up to ten near misses follow, which aren't counted or exported. They
+include requests that have a number under another label, as for INV-20818, or an amount in cents.
 
 Unlike list, this command includes jobs that have ended. It prints one row for each request, and then
 counts them by state. It exits with status 1 if it runs out of time.

@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"html"
 	"net/url"
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -189,5 +191,81 @@ func TestGiveUpIsFoundByItsOwnWords(t *testing.T) {
 		} {
 			assert.Equal(t, want, o.export("state action", strings.Fields("find "+args)...), args)
 		}
+	})
+}
+
+func TestLabelNeverHidesNumber(t *testing.T) {
+	eachOffice(t, func(t *testing.T, o office) {
+		o.post("euros", "pay", "/", `{"amount":1250.5,"currency":"EUR"}`)
+		o.post("dollars", "pay", "/", `{"amount":99.9,"currency":"USD","invoice":"20818","ref":"FT27008K4Q9Z"}`)
+		o.post("stranger", "pay", "/", `{"amount":20818,"fee":2.75,"code":"K4Q75ZT","at":"00:28:46"}`)
+		o.post("minor", "pay", "/", `{"amount":7500}`)
+		o.post("pence", "pay", "/", `{"amountInPence":8800,"percent":7500}`)
+
+		o.expectSearch(t, "1 250,50 EUR", []string{"euros words"}, nil)
+		o.expectSearch(t, "(1,250.50)", []string{"euros similar"}, nil)
+		o.expectSearch(t, "US$99.90", nil, []string{"dollars"})
+		o.expectSearch(t, "INV-20818", nil, []string{"dollars", "stranger"})
+		o.expectSearch(t, "Ref:FT27008K4Q9Z", nil, []string{"dollars"})
+		o.expectSearch(t, "03.01.2027 SEPA Gutschrift FT27008K4Q9Z Danke", nil, []string{"dollars"})
+		o.expectSearch(t, "£88", []string{"pence similar"}, nil)
+		o.expectSearch(t, "28", nil, []string{"stranger"})
+
+		shown := o.run(exitOK, "find", "€75")
+		assert.Contains(t, shown, "0 requests found, but 3 near misses follow.")
+		assert.Contains(t, shown, "the amount may be in cents")
+		assert.Equal(t, "stranger", printedJob.FindAllStringSubmatch(shown, -1)[2][1])
+		assert.Empty(t, o.export("job", "find", "€75"))
+	})
+}
+
+func TestSearchSaysThatJobsAreErased(t *testing.T) {
+	const note = "Some jobs are erased, and can be found only by ID or reference."
+	eachErasable(t, func(t *testing.T, e *erasable) {
+		e.book("paid", "/invoices")
+		assert.NotContains(t, e.ctl(exitOK, "find", "92.50"), note)
+
+		e.age()
+		e.ctl(exitOK, "erase", "paid", "--yes")
+		assert.Contains(t, e.ctl(exitOK, "find", "92.50"), "0 requests found. The search covered the whole log. "+note)
+		assert.Contains(t, e.ctl(exitOK, "find", "in_1"), "1 request found")
+	})
+}
+
+func TestExportMarksCutFields(t *testing.T) {
+	eachOffice(t, func(t *testing.T, o office) {
+		o.post("long", "pay", "/", `{"lines":[`+strings.Repeat("1,", 42)+`1]}`)
+		o.post("short", "pay", "/", `{"lines":[`+strings.Repeat("1,", 39)+`1]}`)
+		assert.Regexp(t, "lines.40: 1; … and 3 more fields$", o.export("request", "find", "long")[0])
+		assert.Regexp(t, "lines.40: 1$", o.export("request", "find", "short")[0])
+		assert.Contains(t, o.page("/find?text=long&as=csv"), "… and 3 more fields")
+	})
+}
+
+func TestBulkIsWhatWasDecidedTogether(t *testing.T) {
+	t.Parallel()
+	eachOffice(t, func(t *testing.T, o office) {
+		t.Parallel()
+		decide := func(by string, jobs ...string) {
+			for _, job := range jobs {
+				o.post(job, "pay", "/lose", `{"note":"checked"}`)
+			}
+			o.run(exitOK, append([]string{"confirm", "--by", by, "--why", "checked"}, jobs...)...)
+		}
+		decide("ada", "early-1", "early-2")
+		time.Sleep(3100 * time.Millisecond)
+		decide("ada", "a", "b", "c", "d", "e")
+		decide("omar", "other")
+
+		links := regexp.MustCompile(`In bulk</span> <a href="([^"]+)"><b>(\d+) requests`).FindAllStringSubmatch(o.page("/find?decided=1h"), -1)
+		require.Len(t, links, 1)
+		assert.Equal(t, "5", links[0][2])
+		assert.Contains(t, o.run(exitOK, "find", "--decided", "1h"), "5 requests: Marked as done by ada")
+
+		var shown []string
+		for _, m := range linkedJob.FindAllStringSubmatch(o.page("/"+html.UnescapeString(links[0][1])), -1) {
+			shown = append(shown, m[1])
+		}
+		assert.ElementsMatch(t, []string{"a", "b", "c", "d", "e"}, shown)
 	})
 }

@@ -46,7 +46,8 @@ type Options struct {
 	// HidePayloads hides request and response bodies, error messages from services and from
 	// OnOutcome, and the values that jobs returned. Set it if operators must not see the customer
 	// data in them. Job IDs, paths, headers, status codes and kinds of failure, references (the
-	// services' IDs for effects) and operators' reasons are still shown.
+	// services' IDs for effects), operators' reasons and the hint from a contract's Where are still
+	// shown.
 	HidePayloads bool
 
 	// Name is shown at the top of each page, for example "billing". Defaults to "Requests".

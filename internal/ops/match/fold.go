@@ -19,6 +19,7 @@ import (
 type folded struct {
 	chars   []byte // letters and digits, in UTF-8
 	isBreak []bool // for each byte, whether it begins the text or follows a space or punctuation
+	isRaw   bool   // the text may have several values
 }
 
 // foldedASCII has the folded form of each ASCII letter and digit, and 0 for any other byte.
@@ -77,6 +78,16 @@ func (f *folded) set(text string) {
 
 // endsWord reports whether a space, punctuation or the end of the text comes before a position.
 func (f *folded) endsWord(i int) bool { return i == len(f.chars) || f.isBreak[i] }
+
+// hasWordStart reports whether a word of the folded text begins with some characters.
+func (f *folded) hasWordStart(chars []byte) bool {
+	for start := range f.indexes(chars) {
+		if f.isBreak[start] {
+			return true
+		}
+	}
+	return false
+}
 
 // indexes returns each position at which the folded text has some characters.
 func (f *folded) indexes(chars []byte) iter.Seq[int] {

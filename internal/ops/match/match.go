@@ -12,7 +12,6 @@ import (
 	"github.com/intentlog/intentlog/internal/headers"
 	"github.com/intentlog/intentlog/internal/ops/display"
 	"github.com/intentlog/intentlog/internal/ops/payload"
-	"github.com/intentlog/intentlog/store"
 )
 
 // Grade is how well a request matches what an operator has typed.
@@ -47,7 +46,7 @@ type Finding struct {
 	Values []payload.Field // shortened for display
 
 	// These are set only for a near miss.
-	Distance int             // see [Matcher.distance]
+	Distance int             // see [costs]
 	Faults   []payload.Field // why it isn't found
 }
 
@@ -62,162 +61,75 @@ type Matcher struct {
 	Reach int
 
 	phrase *term
-	words  []*term // empty unless there are several
+	words  []*term  // empty unless there are several
+	labels [][]byte // see [labelsOf]
 
-	buffer folded
-	// The best matches in the raw events of a job so far. Those of words begin as labeled, because
-	// the events needn't have a name that the search gives to a value.
-	seenPhrase    Grade
-	seen, labeled []Grade
+	buffer, raw folded
+	// The best matches in the raw events of a job so far. Those of words begin as unseen, in which some
+	// are already found, because the events needn't have a name that the search gives to a value.
+	seenPhrase   rating
+	seen, unseen []rating
 }
 
-// New returns nil for an empty text, which matches everything. labels has the names, joined by
+// New returns nil for an empty text, which matches everything. ownNames has the names, joined by
 // dots, that values can have although their events don't contain them.
-func New(text, labels string) *Matcher {
+func New(text, ownNames string) *Matcher {
 	text = display.Trim(text)
 	if text == "" {
 		return nil
 	}
 
-	m := &Matcher{phrase: newTerm(text)}
-	if words := strings.Fields(text); len(words) > 1 {
-		for _, word := range words {
-			if t := newTerm(word); len(t.variants) > 0 { // "Okafor & Sons" needs no &.
-				m.words = append(m.words, t)
-			}
-		}
+	m := &Matcher{phrase: labeledTerm(text), labels: labelsOf(text), raw: folded{isRaw: true}}
+	if len(strings.Fields(text)) > 1 {
+		m.words = wordsOf(text)
 	}
 
-	m.seen = make([]Grade, len(m.words))
-	m.labeled = make([]Grade, len(m.words))
-	for i, word := range m.words {
-		if word.names(labels) {
-			m.labeled[i] = Words
+	m.seen = make([]rating, len(m.words))
+	for _, word := range m.words {
+		found := None
+		if names(word.typed, ownNames) {
+			found = Words
 		}
+		m.unseen = append(m.unseen, word.rated(found))
 	}
 	return m
 }
 
-// maxEscapes is how often a value can be escaped, as in a form within JSON within an event.
-const maxEscapes = 3
-
-// MayMatch reports whether a job is worth decoding, which is comparatively slow. It looks for the
-// text in the raw events, where it is found wherever it is in a value, and in the log's own keys
-// too.
-func (m *Matcher) MayMatch(h *store.History) bool {
-	m.seenPhrase = None
-	copy(m.seen, m.labeled)
-	if m.isInID(h.Job) {
-		return true
-	}
-
-	for i := range h.Records {
-		e := &h.Records[i].Event
-		switch {
-		case e.Type == store.Started:
-		case isEncoded(e.Detail):
-			return true
-		case e.Type == store.ActionRequested:
-			if m.isInID(e.ActionID) || m.isInRaw(withoutVersion(e.Detail)) {
-				return true
-			}
-		case m.isInStrings(e.Detail):
-			return true
-		}
-	}
-	return m.distance(m.seenPhrase, m.seen) < m.Reach
-}
-
-// isEncoded reports whether an event may have a value that no search of its text would find.
-func isEncoded(detail string) bool {
-	return strings.Contains(detail, "base64\n") || strings.Contains(detail, `base64":`) || strings.Contains(detail, "Transfer-Encoding: ")
-}
-
-func (m *Matcher) isInID(id string) bool {
-	for i, word := range m.words {
-		if word.isHashedIn(id) {
-			m.seen[i] = Words
-		}
-	}
-	return m.phrase.isHashedIn(id) || m.isInRaw(id)
-}
-
-// withoutVersion removes the number of a request's format, which would pass for an amount.
-func withoutVersion(request string) string {
-	if rest, hasHead := strings.CutPrefix(request, "intentlog/"); hasHead {
-		return strings.TrimLeft(rest, digits)
-	}
-	return request
-}
-
-// isInStrings is like isInRaw for an event in JSON, but skips its numbers, which are all the log's
-// own. Otherwise a search for 200.00 would decode every job with "code":200.
-func (m *Matcher) isInStrings(detail string) bool {
-	for i := 2; i < len(detail)-1; i++ {
-		// Within a string, the quote would follow a backslash.
-		if detail[i] != ':' || detail[i-1] != '"' || foldedASCII[detail[i-2]] == 0 || !isDigit(detail[i+1]) {
-			continue
-		}
-		if m.isInRaw(detail[:i]) {
-			return true
-		}
-		detail = strings.TrimLeft(detail[i+1:], digits)
-		i = 1
-	}
-	return m.isInRaw(detail)
-}
-
-// isInRaw reports whether a text has the phrase, or the last of the words that weren't seen yet.
-func (m *Matcher) isInRaw(text string) bool {
-	for range maxEscapes + 1 {
-		m.buffer.set(text)
-		for i, word := range m.words {
-			m.seen[i] = m.see(word, text, m.seen[i])
-		}
-		m.seenPhrase = m.see(m.phrase, text, m.seenPhrase)
-		if m.seenPhrase.IsFound() || (len(m.words) > 0 && slices.Min(m.seen).IsFound()) {
-			return true
-		}
-
-		plain := unescape(text)
-		if plain == text {
-			break
-		}
-		text = plain
-	}
-	return false
-}
-
-// see returns the better of seen and a term's match in the raw text that is in the buffer. Only a
-// decoded value shows how well a term is found, so all that is found counts the same.
-func (m *Matcher) see(t *term, text string, seen Grade) Grade {
-	if !seen.IsFound() {
-		seen = max(seen, t.in(text, &m.buffer))
-	}
-	if seen.IsFound() || t.amount.mayBeIn(&m.buffer) {
-		return Words
-	}
-	return seen
-}
-
 // Find returns the best match in a request's IDs and values, which may be a near miss.
-func (m *Matcher) Find(ids []payload.Field, values iter.Seq[payload.Field]) (best Finding) {
-	words := make([]Grade, len(m.words))
+func (m *Matcher) Find(ids []payload.Field, values iter.Seq[payload.Field]) Finding {
+	phrase := m.phrase.rated(None)
+	var inPhrase []payload.Field
+	var words []rating
+	for _, word := range m.words {
+		words = append(words, word.rated(None))
+	}
 	inWords := make([]payload.Field, len(m.words))
+
 	visit := func(f payload.Field, isID bool) {
-		if found, value := m.rate(m.phrase, f.Value, isID); found > best.Grade {
-			best = Finding{Grade: found, Values: []payload.Field{m.excerpt(m.phrase, found, payload.Field{Name: f.Name, Value: value})}}
+		if r, form := m.rateWithCores(m.phrase, f, isID); r.beats(phrase) {
+			phrase = r
+			inPhrase = []payload.Field{m.excerpt(m.phrase, r.Grade, form)}
 		}
 
 		for i, word := range m.words {
-			if best.Grade > Words || slices.Min(words) == Words {
+			if phrase.Grade > Words || leastGrade(words) == Words {
 				return
 			}
-			found, value := m.rate(word, f.Value, isID)
+			r, form := m.rateWithCores(word, f, isID)
+			if r.Grade == None {
+				continue
+			}
+
+			r.Grade = min(r.Grade, Words)
 			for j, other := range m.words {
-				if min(found, Words) > words[j] && (j == i || other.names(f.Name)) {
-					words[j] = min(found, Words)
-					inWords[j] = m.excerpt(word, found, payload.Field{Name: f.Name, Value: value})
+				// A field's name is found as well as its value, and adds no fault of its own.
+				share := rating{Grade: r.Grade}
+				if j == i {
+					share = r
+				}
+				if share.beats(words[j]) && (j == i || names(other.typed, f.Name)) {
+					words[j] = share
+					inWords[j] = m.excerpt(word, r.Grade, form)
 				}
 			}
 		}
@@ -227,27 +139,46 @@ func (m *Matcher) Find(ids []payload.Field, values iter.Seq[payload.Field]) (bes
 		visit(id, true)
 	}
 	for f := range values {
-		if best.Grade == Exact {
+		if phrase.Grade == Exact {
 			break
 		}
 		visit(f, false)
 	}
 
-	var scattered Finding
+	var scattered []payload.Field
 	for i, f := range inWords {
-		if words[i] != None && !slices.Contains(scattered.Values, f) {
-			scattered.Values = append(scattered.Values, f)
+		if words[i].Grade != None && !slices.Contains(scattered, f) {
+			scattered = append(scattered, f)
 		}
-		scattered.Grade = slices.Min(words)
 	}
 
-	switch {
-	case !best.IsFound() && !scattered.IsFound():
-		return m.nearMiss(best, scattered, words)
-	case scattered.Grade > best.Grade:
-		return scattered
+	switch byWords := leastGrade(words); {
+	case byWords.IsFound() && byWords > phrase.Grade:
+		return Finding{Grade: byWords, Values: scattered}
+	case phrase.IsFound():
+		return Finding{Grade: phrase.Grade, Values: inPhrase}
 	}
-	return best
+
+	miss := m.nearMiss(phrase, words, inPhrase, scattered)
+	if miss.Grade == None || miss.Distance >= m.Reach {
+		return Finding{}
+	}
+	miss.Distance += m.missingLabels(ids, values)
+	return miss
+}
+
+// rateWithCores is like rate, but also tries the term without its label.
+func (m *Matcher) rateWithCores(t *term, f payload.Field, isID bool) (best rating, form payload.Field) {
+	best, form = m.rate(t, f, isID)
+	for _, c := range t.cores {
+		r, coreForm := m.rate(c.term, f, isID)
+		r = c.ratingOf(t, r)
+		if r.beats(best) {
+			best = r
+			form = coreForm
+		}
+	}
+	return best, form
 }
 
 // idHash matches the hash in the result of intent.ID, in which a short text can occur by chance.
@@ -255,31 +186,32 @@ var idHash = regexp.MustCompile(`:h:[0-9a-f]{32}`)
 
 // rate returns how well a value matches a term, and the form of the value that does. Credentials are
 // never found, since they are never shown.
-func (m *Matcher) rate(t *term, value string, isID bool) (best Grade, form string) {
-	if isID && t.isHashedIn(value) {
-		return Exact, value
+func (m *Matcher) rate(t *term, f payload.Field, isID bool) (best rating, form payload.Field) {
+	if isID && t.isHashedIn(f.Value) {
+		return t.rated(Exact), f
 	}
 	if isID && len(t.text) < minUnbroken {
-		value = idHash.ReplaceAllString(value, "")
+		f.Value = idHash.ReplaceAllString(f.Value, "")
 	}
 
+	best = t.rated(None)
 	for range maxEscapes {
-		value = headers.Redact(value)
-		m.buffer.set(value)
-		found := t.byAmount(t.in(value, &m.buffer), value, &m.buffer)
-		if isWhole := found >= Whole || (found != None && len(t.variants) == 0); isWhole && foldCase(strings.TrimSpace(value)) == t.text {
-			return Exact, value
+		f.Value = headers.Redact(f.Value)
+		m.buffer.set(f.Value)
+		r := t.byAmount(t.in(f.Value, &m.buffer), f.Name, f.Value, &m.buffer)
+		if isWhole := r.Grade >= Whole || (r.Grade != None && len(t.variants) == 0); isWhole && foldCase(strings.TrimSpace(f.Value)) == t.text {
+			return t.rated(Exact), f
 		}
-		if found > best {
-			best = found
-			form = value
+		if r.beats(best) {
+			best = r
+			form = f
 		}
 
-		plain := unescape(value)
-		if plain == value {
+		plain := unescape(f.Value)
+		if plain == f.Value {
 			break
 		}
-		value = plain
+		f.Value = plain
 	}
 	return best, form
 }
@@ -292,7 +224,8 @@ func (m *Matcher) excerpt(t *term, found Grade, f payload.Field) payload.Field {
 	for start := 0; len(f.Value) > length && start < len(f.Value); start += length / 3 {
 		part := strings.ToValidUTF8(f.Value[start:min(start+length, len(f.Value))], "")
 		m.buffer.set(part)
-		if t.in(part, &m.buffer) >= min(found, Part) {
+		hasCore := func(c core) bool { return c.in(part, &m.buffer).IsFound() }
+		if t.in(part, &m.buffer) >= min(found, Part) || (!found.IsFound() && slices.ContainsFunc(t.cores, hasCore)) {
 			shown = "…" + part + "…"
 			break
 		}

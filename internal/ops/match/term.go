@@ -18,6 +18,7 @@ import (
 
 const (
 	minEndOfNumber = 4 // digits, for a match that begins inside a number, as the end of an IBAN does
+	maxShort       = 3 // digits, for a number that is found only if it stands alone
 	minUnbroken    = 8 // characters, for a match that ends inside one, as the start of a UUID does
 
 	digits = "0123456789"
@@ -32,7 +33,11 @@ type term struct {
 	// is empty if the text has only punctuation.
 	variants []variant
 	hasDigit bool
+	isLong   bool // see [minLong]
+	weight   int  // see [weightOf]
 	amount   decimal
+	cents    decimal
+	cores    []core
 	hashed   []string // what [intent.ID] makes of the text, unless it is an ID already
 }
 
@@ -44,7 +49,7 @@ type variant []folded
 func variantOf(f folded, start int) (pieces variant) {
 	for i := start + 1; i <= len(f.chars); i++ {
 		if i == len(f.chars) || (isDigit(f.chars[i]) && !isDigit(f.chars[i-1])) {
-			pieces = append(pieces, folded{f.chars[start:i], f.isBreak[start:i]})
+			pieces = append(pieces, folded{chars: f.chars[start:i], isBreak: f.isBreak[start:i]})
 			start = i
 		}
 	}
@@ -54,6 +59,9 @@ func variantOf(f folded, start int) (pieces variant) {
 func newTerm(text string) *term {
 	f := fold(text)
 	t := &term{typed: text, text: foldCase(text), hasDigit: bytes.ContainsAny(f.chars, digits), amount: parseDecimal(text)}
+	t.isLong = len(f.chars) >= minLong
+	t.weight = weightOf(text)
+	t.cents = t.amount.inCents()
 	if len(f.chars) > 0 {
 		t.variants = append(t.variants, variantOf(f, 0))
 	}
@@ -84,10 +92,15 @@ func (t *term) isHashedIn(id string) bool {
 // camelHump matches where a word of a name such as invoiceNo begins.
 var camelHump = regexp.MustCompile(`(\p{Ll})(\p{Lu})`)
 
-// names reports whether the term is a field's name, or whole words of it: invoice names
+// namesAny reports whether any of the words [names] a field.
+func namesAny(words []string, field string) bool {
+	return slices.ContainsFunc(words, func(word string) bool { return names(word, field) })
+}
+
+// names reports whether a text is a field's name, or whole words of it: invoice names
 // lines.1.invoiceNo, but neither voice nor 1 does.
-func (t *term) names(field string) bool {
-	word := fold(t.typed).chars
+func names(text, field string) bool {
+	word := fold(text).chars
 	if isDigit(word[0]) {
 		return false
 	}
@@ -134,7 +147,7 @@ func (s variant) at(f *folded, start int) Grade {
 	switch {
 	case !isAllowed && (isRegrouped || (cutsStart && cutsEnd)):
 		return Buried
-	case !isAllowed:
+	case !isAllowed, s.isShortNumber() && !standsAlone(f, start, end):
 		return Near
 	case isWhole && (!isRegrouped || !hasGroups(f)): // Programs store 17.99 as 1799, and an IBAN without spaces.
 		return Whole
@@ -142,6 +155,20 @@ func (s variant) at(f *folded, start int) Grade {
 		return Digits
 	}
 	return Part
+}
+
+func (s variant) isShortNumber() bool {
+	return len(s) == 1 && len(s[0].chars) <= maxShort && len(bytes.TrimLeft(s[0].chars, digits)) == 0
+}
+
+// standsAlone reports whether a number is no part of a reference, an amount or a time, as 75 is in
+// K4Q75ZT, 2.75 and 00:75:46. It may have leading zeros.
+func standsAlone(f *folded, start, end int) bool {
+	for isInNumber(f, start) {
+		start--
+	}
+	hasNeighbor := (start > 0 && isDigit(f.chars[start-1])) || (end < len(f.chars) && isDigit(f.chars[end]))
+	return f.isBreak[start] && f.endsWord(end) && (f.isRaw || !hasNeighbor)
 }
 
 // endOf matches the pieces that follow the first, which is at start. It also reports whether the

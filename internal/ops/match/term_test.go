@@ -7,6 +7,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/intentlog/intentlog/internal/ops/payload"
 )
 
 func TestTerm(t *testing.T) {
@@ -23,6 +25,14 @@ func TestTerm(t *testing.T) {
 		{"123", "INV-000123", Part},
 		{"123", "INV-100123", Near},
 		{"123", "000123", Whole},
+		{"75", "K4Q75ZT", Near},
+		{"75", "2.75", Near},
+		{"28", "00:28:46", Near},
+		{"75", "/v1/invoices/75/pay", Part},
+		{"75", "7500", Near},
+		{"75.00", "invoice-75", Near},
+		{"1250.5", "Paid EUR 1 250,50 to Ann", Digits},
+		{"(1,250.50)", "1250.5", SameAmount},
 		{"3957", "DE89370400440532013957", Digits},
 		{"3957", "DE89 3704 0044 0532 0139 57", Digits},
 		{"957", "DE89370400440532013957", Near},
@@ -47,8 +57,8 @@ func TestTerm(t *testing.T) {
 		{"token1", "https://a.example/?api_key=token1", None},
 	} {
 		m := New(row.text, "")
-		got, _ := m.rate(m.phrase, row.value, false)
-		assert.Equal(t, row.want, got, "%q in %q", row.text, row.value)
+		got, _ := m.rate(m.phrase, payload.Field{Value: row.value}, false)
+		assert.Equal(t, row.want, got.Grade, "%q in %q", row.text, row.value)
 	}
 }
 
@@ -66,10 +76,9 @@ func FuzzRawTextHasMatch(f *testing.F) {
 		}
 
 		twice, _ := json.Marshal(string(quoted))
-		found, _ := m.rate(m.phrase, value, false)
+		found, _ := m.rate(m.phrase, payload.Field{Value: value}, false)
 		for _, raw := range []string{string(quoted), string(twice), "a=" + url.QueryEscape(value)} {
-			m.seenPhrase = None
-			clear(m.seen)
+			m.forget()
 			require.True(t, !found.IsFound() || m.isInRaw(raw), raw)
 		}
 	})

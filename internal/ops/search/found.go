@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/ops/display"
 	"github.com/intentlog/intentlog/internal/ops/jobs"
 	"github.com/intentlog/intentlog/internal/ops/match"
@@ -19,24 +20,23 @@ import (
 
 // Found is the result of a search.
 type Found struct {
-	Rows     []table.Row  // holds first, then the best matches, then the latest; see [Found.trim]
-	Near     []table.Row  // the best near misses, which aren't among the Matches
-	Bulk     []*jobs.Bulk // bulk decisions, of which Rows lists only a few requests each
-	Matches  int          // including those beyond the limit
-	Searched int          // number of jobs
+	Rows     []table.Row // holds first, then the best matches, then the latest; see [Found.trim]
+	Near     []table.Row // the best near misses, which aren't among the Matches
+	Bulk     []Bulk      // bulk decisions, of which Rows lists only a few requests each
+	Matches  int         // including those beyond the limit
+	Searched int         // number of jobs
 	Complete bool
 
 	search Search
 	limit  int
 	hits   []hit
 	near   nearMisses
-	words  int            // how many of the matches have only scattered words
-	counts map[string]int // by state or, for decisions, by what they did
-	bulk   map[bulkKey]*jobs.Bulk
-}
+	words  int                  // how many of the matches have only scattered words
+	counts map[string]int       // by state or, for decisions, by what they did
+	alike  map[string][]decided // by [kindOf]; see [Found.fold]
 
-// bulkKey is what the decisions of a [jobs.Bulk] have in common.
-type bulkKey struct{ verdict, by, why string }
+	hasErased bool // the search has met a job whose data is erased
+}
 
 // maxSearchTime limits [Search.Run], because a log can contain millions of jobs.
 const maxSearchTime = time.Minute
@@ -46,7 +46,7 @@ const maxSearchTime = time.Minute
 // it returns what it has found along with the error.
 func (s Search) Run(ctx context.Context, log store.WorkerStore, limit int, progress func(searched int, first []table.Row)) (*Found, error) {
 	const maxEarly = 20
-	f := &Found{search: s, limit: limit, counts: map[string]int{}, bulk: map[bulkKey]*jobs.Bulk{}}
+	f := &Found{search: s, limit: limit, counts: map[string]int{}, alike: map[string][]decided{}}
 	begun := time.Now()
 
 	var early []table.Row
@@ -63,15 +63,16 @@ func (s Search) Run(ctx context.Context, log store.WorkerStore, limit int, progr
 	}
 
 	var err error
-	if index := storeadmin.Of(log).ScanResolved; index != nil && !s.Decided.IsZero() && s == (Search{Hide: s.Hide, Decided: s.Decided, Until: s.Until}) {
+	if index := storeadmin.Of(log).ScanResolved; index != nil && !s.Decided.IsZero() && s == (Search{Hide: s.Hide, Decided: s.Decided, Until: s.Until, Bulk: s.Bulk}) {
 		err = index(ctx, s.Decided, func(r store.Record) error { // The index alone has the answer.
-			if d := jobs.DecisionOf(&r); d != nil && s.isInPeriod(r.CommitMS) {
+			if d := jobs.DecisionOf(&r); d != nil && s.isInPeriod(r.CommitMS) && s.hasKindOf(d) {
 				f.add(hit{job: r.JobID, action: d.Action, decision: d.ID, Finding: match.Finding{Grade: match.Exact}, ms: r.CommitMS}, d)
 			}
 			return next()
 		})
 	} else {
-		err = s.scan(ctx, log, &f.near, func(t *jobs.Timeline, hits []hit) error {
+		err = s.scan(ctx, log, &f.near, func(h store.History, t *jobs.Timeline, hits []hit) error {
+			f.hasErased = f.hasErased || slices.ContainsFunc(h.Records, func(r store.Record) bool { return r.Type == history.Erased })
 			for _, h := range hits {
 				if f.Matches < maxEarly {
 					early = append(early, h.row(t))
@@ -102,36 +103,17 @@ func (f *Found) add(h hit, d *jobs.Decision) {
 		f.counts[string(h.state)]++
 	}
 
-	if !f.fold(d) {
-		f.hits = append(f.hits, h)
+	// A search for a text, or for one bulk decision, lists every request.
+	if d != nil && d.Why != "" && f.search.Text == "" && f.search.Bulk == "" {
+		kind := kindOf(d)
+		f.alike[kind] = append(f.alike[kind], decided{h, d})
+		return
 	}
+
+	f.hits = append(f.hits, h)
 	if len(f.hits) > 4*f.limit {
 		f.trim()
 	}
-}
-
-// fold counts d toward its [jobs.Bulk], and reports whether it should be left out of the list, so that
-// one bulk decision doesn't crowd out all the others. A search for a text lists every request.
-func (f *Found) fold(d *jobs.Decision) bool {
-	const shown = 3
-	if d == nil || f.search.Text != "" || d.Why == "" {
-		return false
-	}
-
-	key := bulkKey{d.Verdict, d.By, d.Why}
-	b := f.bulk[key]
-	if b == nil {
-		b = &jobs.Bulk{Decision: d}
-		f.bulk[key] = b
-	}
-	b.N++
-	if b.N == shown+1 {
-		f.Bulk = append(f.Bulk, b)
-	}
-	if d.At.After(b.At) {
-		b.Decision = d
-	}
-	return b.N > shown
 }
 
 // trim sorts the hits, and drops those beyond the limit. A match of digits is often a stranger's, so
@@ -154,6 +136,7 @@ func (f *Found) trim() {
 
 // finish reads the jobs of the hits that remain.
 func (f *Found) finish(ctx context.Context, log store.WorkerStore) {
+	f.fold()
 	f.trim()
 	byID := map[string]*jobs.Timeline{}
 	for _, h := range slices.Concat(f.hits, f.near.hits) {
@@ -169,7 +152,6 @@ func (f *Found) finish(ctx context.Context, log store.WorkerStore) {
 	for _, h := range f.near.hits {
 		f.Near = append(f.Near, h.row(byID[h.job]))
 	}
-	slices.SortFunc(f.Bulk, func(a, b *jobs.Bulk) int { return b.At.Compare(a.At) })
 }
 
 // Counts returns the number of results in each state, such as "12 done, 1 on hold". Decisions are
@@ -200,21 +182,35 @@ func (f *Found) Summary() string {
 		text += ", " + display.Number(len(f.Rows)) + " shown"
 	}
 
+	if f.Matches == 0 && len(f.Near) > 0 {
+		text += ", but " + display.Count(len(f.Near), "near miss follows", "near misses follow")
+	}
 	if !s.Decided.IsZero() {
 		text = s.describePeriod() + ": " + text
 	}
 
-	switch {
-	case !f.Complete:
-		return text + ". The search stopped after " + display.Count(f.Searched, "job", "jobs") + ", so there may be more."
-	case s.OpenOnly:
-		return text + ". The search covered only open jobs."
-	case s.Hide && s.Text != "":
-		return text + ". The search covered all jobs, but no bodies."
-	case !s.Decided.IsZero():
-		return text + "."
+	text += "." + f.coverage()
+	if f.hasErased && s.Text != "" {
+		text += " Some jobs are erased, and can be found only by ID or reference."
 	}
-	return text + ". The search covered the whole log."
+	return text
+}
+
+// coverage returns the sentence about how much was searched, after a space, or an empty string.
+func (f *Found) coverage() string {
+	switch s := f.search; {
+	case !f.Complete:
+		return " The search stopped after " + display.Count(f.Searched, "job", "jobs") + ", so there may be more."
+	case s.Bulk != "":
+		return " They were made together."
+	case s.OpenOnly:
+		return " The search covered only open jobs."
+	case s.Hide && s.Text != "":
+		return " The search covered all jobs, but no bodies."
+	case !s.Decided.IsZero():
+		return ""
+	}
+	return " The search covered the whole log."
 }
 
 // describePeriod names the period of a search for decisions.

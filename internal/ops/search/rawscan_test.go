@@ -28,8 +28,8 @@ func (g generator) pick(choices ...string) string { return choices[g.IntN(len(ch
 func (g generator) value() string {
 	switch g.IntN(4) {
 	case 0:
-		return g.pick("", "", "€", "-", "$ ") + g.pick("0", "19", "200", "1250", "1,250", "1.250", "1\u00a0250") +
-			g.pick("", "", ".5", ",50", ".00", ".9", ".90", ".500") + g.pick("", "", " €")
+		return g.pick("", "", "€", "-", "$ ", "US$", "(") + g.pick("0", "19", "200", "1250", "1,250", "1.250", "1\u00a0250", "1990", "125050") +
+			g.pick("", "", ".5", ",50", ".00", ".9", ".90", ".500") + g.pick("", "", " €", "EUR")
 	case 1:
 		return g.pick("", "", "0", "00", "+44", "INV-", "invoice-00") + g.pick("20817", "2081", "208.17", "7700900123", "7700 900123", "550e84", "550e8400")
 	case 2:
@@ -41,7 +41,7 @@ func (g generator) value() string {
 // body returns a document with two fields, and its type.
 func (g generator) body() (body, contentType string) {
 	first := g.pick("invoice", "invoiceNo", "Ørsted")
-	second := g.pick("amount", "no", "to")
+	second := g.pick("amount", "no", "to", "cents")
 	object, _ := json.Marshal(map[string]any{first: g.value(), second: []any{g.value(), json.Number(g.pick("19.9", "1250", "1250.50", "200"))}})
 	nested, _ := json.Marshal(map[string]string{"doc": string(object)})
 

@@ -29,6 +29,7 @@ type Search struct {
 	// Decided, if set, finds the operators' decisions since this time, instead of actions. Since
 	// must be zero then.
 	Decided time.Time
+	Bulk    string // if set, only the decisions of this [Bulk.Kind]
 }
 
 // hit is one result of a search.
@@ -56,7 +57,7 @@ func (h *hit) row(t *jobs.Timeline) (row table.Row) {
 
 // Each calls fn for every result, without keeping them in memory.
 func (s Search) Each(ctx context.Context, log store.WorkerStore, fn func(table.Row) error) error {
-	return s.scan(ctx, log, nil, func(t *jobs.Timeline, hits []hit) error {
+	return s.scan(ctx, log, nil, func(_ store.History, t *jobs.Timeline, hits []hit) error {
 		for _, h := range hits {
 			if err := fn(h.row(t)); err != nil {
 				return err
@@ -68,7 +69,7 @@ func (s Search) Each(ctx context.Context, log store.WorkerStore, fn func(table.R
 
 // scan calls fn for each job that it reads. The timeline is nil if there are no hits. Near
 // misses go to near instead, which may be nil.
-func (s Search) scan(ctx context.Context, log store.WorkerStore, near *nearMisses, fn func(*jobs.Timeline, []hit) error) error {
+func (s Search) scan(ctx context.Context, log store.WorkerStore, near *nearMisses, fn func(store.History, *jobs.Timeline, []hit) error) error {
 	beats := jobs.ReadHeartbeats(ctx, log)
 	m := match.New(s.Text, labels)
 	visit := func(h store.History) error {
@@ -77,15 +78,15 @@ func (s Search) scan(ctx context.Context, log store.WorkerStore, near *nearMisse
 		}
 		isSelected := len(h.Records) > 0 && s.HasJob(h.Job) && s.MayMatch(h.Records)
 		if !isSelected || (m != nil && !m.MayMatch(&h)) {
-			return fn(nil, nil)
+			return fn(h, nil, nil)
 		}
 
 		findings := s.findingsIn(m, &h)
 		if len(findings) == 0 {
-			return fn(nil, nil)
+			return fn(h, nil, nil)
 		}
 		t := beats.Timeline(h)
-		return fn(t, near.take(s.hits(t, findings)))
+		return fn(h, t, near.take(s.hits(t, findings)))
 	}
 
 	if s.Decided.IsZero() || s.OpenOnly {
@@ -180,7 +181,9 @@ func (s Search) hits(t *jobs.Timeline, findings map[string]match.Finding) (hits 
 
 	if !s.Decided.IsZero() {
 		for _, d := range t.Decisions {
-			add(t.Action(d.Action), d, findings[d.ID])
+			if s.hasKindOf(d) {
+				add(t.Action(d.Action), d, findings[d.ID])
+			}
 		}
 		return hits
 	}

@@ -1,6 +1,7 @@
 package search_test
 
 import (
+	"fmt"
 	"net/http"
 	"strings"
 	"testing"
@@ -119,4 +120,32 @@ func TestSearchHoldsFirst(t *testing.T) {
 	found := run(t, log, search.Search{Text: "nordwind"})
 	require.Equal(t, 2, found.Matches)
 	require.Equal(t, "invoice-0", found.Rows[0].Timeline.ID)
+}
+
+func TestBulk(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := opstest.Open(t, memstore.New(nil), intentlog.Target{Send: opstest.Lose, BreakerThreshold: -1})
+		begun := time.Now()
+		for i := range 10 {
+			hold := opstest.Hold(t, w, fmt.Sprint("pay-", i), nil)
+			r := intentlog.Resolution{Verdict: intentlog.Confirm, By: "ada", Why: "checked"}
+			switch {
+			case i <= 4: // She looks at the first four one by one.
+				time.Sleep(10 * time.Second)
+			case i == 6:
+				r.By = "omar"
+			}
+			require.NoError(t, w.Resolve(t.Context(), hold, r))
+		}
+
+		found := run(t, w.Log(), search.Search{Decided: begun})
+		require.Len(t, found.Bulk, 1)
+		require.Equal(t, 5, found.Bulk[0].N)
+		require.Len(t, found.Rows, 4+3+1)
+
+		s, err := search.Form{Decided: "1h", Since: found.Bulk[0].Since, Until: found.Bulk[0].Older}.Search(time.Now())
+		require.NoError(t, err)
+		s.Bulk = found.Bulk[0].Kind
+		require.Len(t, run(t, w.Log(), s).Rows, 5)
+	})
 }

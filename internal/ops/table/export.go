@@ -67,7 +67,7 @@ func exportRow(r Row, hide bool) map[string]string {
 			sum := payload.AmountOf(fields)
 			row["amount"] = sum.Value
 			row["currency"] = strings.TrimSpace(sum.Currency + " " + sum.Unit)
-			row["request"] = cmp.Or(payload.JoinFields(payload.FirstFields(fields)), string(req.Payload))
+			row["request"] = cmp.Or(summarize(fields), string(req.Payload))
 		}
 		if !hide && !r.isSuperseded {
 			row["message"] = outcome.Message
@@ -99,6 +99,16 @@ func exportRow(r Row, hide bool) map[string]string {
 		row[name] = headers.Redact(value)
 	}
 	return row
+}
+
+// summarize joins the first fields of a body, and says how many it has left out.
+func summarize(fields []payload.Field) string {
+	first := payload.FirstFields(fields)
+	text := payload.JoinFields(first)
+	if cut := len(fields) - len(first); cut > 0 {
+		text += "; … and " + display.Count(cut, "more field", "more fields")
+	}
+	return text
 }
 
 // Format is the file format of an export.

@@ -27,13 +27,22 @@ type findView struct {
 
 	Summary, Counts, Error string
 	Rows, Near             []row
-	Bulk                   []*jobs.Bulk
+	Bulk                   []search.Bulk
 }
 
 // Link returns a link to this search with one parameter changed.
 func (v *findView) Link(name, value string) string {
 	q := maps.Clone(v.Query)
 	q.Set(name, value)
+	return "find?" + q.Encode()
+}
+
+// BulkLink returns a link to the requests of a bulk decision that this search has found.
+func (v *findView) BulkLink(b search.Bulk) string {
+	q := maps.Clone(v.Query)
+	q.Set("since", b.Since)
+	q.Set("until", b.Older)
+	q.Set("bulk", b.Kind)
 	return "find?" + q.Encode()
 }
 
@@ -79,6 +88,9 @@ func (srv *server) find(w http.ResponseWriter, r *http.Request) error {
 		Since: text("since"), Until: text("until"), Decided: text("decided"),
 	}}
 	s, err := v.search()
+	if err == nil && text("bulk") != "" && s.Decided.IsZero() {
+		err = filterError("the parameter bulk needs the parameter decided")
+	}
 	if err := cmp.Or(checkParameters(r, findParameters), err); err != nil {
 		return srv.findFailed(w, r, v, err)
 	}
@@ -94,6 +106,7 @@ func (srv *server) find(w http.ResponseWriter, r *http.Request) error {
 	}
 
 	s.Hide = srv.HidePayloads
+	s.Bulk = text("bulk")
 	s, err = s.Complete(ctx, srv.log)
 	if err != nil {
 		return srv.findFailed(w, r, v, err)
@@ -109,7 +122,7 @@ func (srv *server) find(w http.ResponseWriter, r *http.Request) error {
 
 	v.State = strings.ToLower(string(s.State))
 	v.Query = r.URL.Query()
-	if !s.Decided.IsZero() {
+	if !s.Decided.IsZero() && s.Bulk == "" {
 		v.PauseChanges = s.PauseChanges(ctx, srv.log)
 	}
 	v.Progress = srv.withProgress(w, func(report func(progress)) {

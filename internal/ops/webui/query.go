@@ -63,7 +63,7 @@ var (
 	filterParameters = []string{"state", "target", "reason", "failure", "auto", "job", "action", "since", "older", "order"}
 	listParameters   = append(slices.Clip(filterParameters), "after")
 	exportParameters = append(slices.Clip(filterParameters), "as")
-	findParameters   = []string{"text", "target", "job", "action", "state", "since", "until", "where", "decided", "as"}
+	findParameters   = []string{"text", "target", "job", "action", "state", "since", "until", "where", "decided", "bulk", "as"}
 )
 
 // checkParameters returns an error unless the page will use all of its URL. The result would
