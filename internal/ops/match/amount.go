@@ -1,6 +1,7 @@
 package match
 
 import (
+	"bytes"
 	"regexp"
 	"strings"
 	"unicode"
@@ -48,7 +49,7 @@ var centsNames = []string{"cents", "cent", "pence"}
 // byAmount returns how well the numbers in a field match the term as an amount, given how well its
 // text does. f is the folded value.
 func (t *term) byAmount(found Grade, name, value string, f *folded) rating {
-	isBare := t.hasDigit && strings.TrimLeft(string(f.chars), digits) == "" && parseDecimal(value) != decimal{}
+	isBare := t.hasDigit && len(bytes.TrimLeft(f.chars, digits)) == 0 && parseDecimal(value) != decimal{}
 	if isBare && strings.ContainsAny(value, ".,") { // Unlike other punctuation, these don't end a number.
 		found = min(found, Digits)
 	}

@@ -82,7 +82,8 @@ func wordsOf(text string) (words []*term) {
 	}
 
 	for i := range typed {
-		rest := norm.NFKC.String(strings.Join(typed[i:], " "))
+		const maxGroups = 6
+		rest := norm.NFKC.String(strings.Join(typed[i:min(i+maxGroups, len(typed))], " "))
 		at := spacedNumber.FindStringSubmatchIndex(rest)
 		if at == nil || at[0] > 0 {
 			continue
