@@ -10,7 +10,6 @@ import (
 
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/ops/backlog"
-	"github.com/intentlog/intentlog/internal/ops/display"
 	"github.com/intentlog/intentlog/internal/ops/explain"
 	"github.com/intentlog/intentlog/internal/ops/filters"
 	"github.com/intentlog/intentlog/internal/ops/jobs"
@@ -39,7 +38,7 @@ func (f *filter) register(cmd *cobra.Command) {
 	flags.Var(&once{text: &f.failure}, "failure", "only holds whose requests failed in this way, as shown by list: a status such as 503, or a word such as timeout")
 	flags.BoolFunc("auto", "only holds that may resolve automatically, or with --auto=false, only those that need a decision", f.setAuto)
 	flags.Var(&once{text: &f.job}, "job", jobUsage)
-	flags.Var(&once{text: &f.action, needsText: true}, "action", actionUsage)
+	flags.Var(&once{text: &f.action}, "action", actionUsage)
 	flags.Var(&f.since, "since", sinceUsage)
 	flags.Var(&f.older, "older", "only requests that were recorded before this age or time, which is written as for --since")
 	complete(cmd, "reason", explain.HoldReasons()...)
@@ -57,21 +56,15 @@ func (f *filter) setAuto(text string) error {
 
 // once is a flag for a filter. A second value would silently replace the first, although the
 // operator means both.
-type once struct {
-	text      *string
-	needsText bool // so that an unset variable can't widen a selection
-}
+type once struct{ text *string }
 
 func (o *once) Type() string { return "string" }
 
 func (o *once) String() string { return *o.text }
 
 func (o *once) Set(s string) error {
-	switch {
-	case *o.text != "":
+	if *o.text != "" {
 		return errors.New("the flag takes one value, so run the command once for each")
-	case o.needsText && display.Trim(s) == "":
-		return errors.New("the value is empty")
 	}
 	*o.text = s
 	return nil
@@ -111,8 +104,7 @@ func nameError(err error) error {
 
 // checkExclusive returns an error unless the command has either arguments or a filter.
 func (f *filter) checkExclusive(args []string) error {
-	// A filter of blanks, as from an empty line of a file, must not select everything.
-	hasFilter := f.auto != nil || f.since+f.older != "" || display.Trim(f.target+f.reason+f.failure+f.job+f.action) != ""
+	hasFilter := f.auto != nil || f.since+f.older != "" || f.target+f.reason+f.failure+f.job+f.action != ""
 	if hasFilter == (len(args) > 0) {
 		return usageErrorf("either name jobs, or use --target, --reason, --failure, --auto, --job, --action, --since or --older")
 	}

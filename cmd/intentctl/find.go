@@ -51,7 +51,7 @@ time of the decision, and --since replaces its period.`,
 	flags := cmd.Flags()
 	flags.Var(&once{text: &f.form.Target}, "target", targetUsage)
 	flags.Var(&once{text: &f.form.Job}, "job", jobUsage)
-	flags.Var(&once{text: &f.form.Action, needsText: true}, "action", actionUsage)
+	flags.Var(&once{text: &f.form.Action}, "action", actionUsage)
 	flags.StringVar(&f.form.State, "state", "", `only requests in this state, such as done or "on hold"`)
 	flags.StringVar(&f.form.Since, "since", "", sinceUsage)
 	flags.StringVar(&f.form.Until, "until", "", "only requests that were recorded until then")

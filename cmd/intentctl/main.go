@@ -197,25 +197,21 @@ files work as they do with psql.
 			root.AddCommand(cmd)
 		}
 	}
+
+	refuseBlankFlags(root)
 	return root
 }
 
-// run adapts fn for use as the RunE of a command. It trims the arguments, which often come from a
-// file or a spreadsheet by way of xargs, and drops those of empty lines.
+// run adapts fn for use as the RunE of a command. fn gets the arguments from [cleanNames].
 func (t *tool) run(fn func(ctx context.Context, args []string) error) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, args []string) error {
-		var trimmed []string
-		for _, arg := range args {
-			if arg := display.Trim(arg); arg != "" {
-				trimmed = append(trimmed, arg)
-			}
-		}
-		if err := cmd.ValidateArgs(trimmed); err != nil {
+		names, err := cleanNames(cmd, args)
+		if err != nil {
 			return err
 		}
 
 		t.started = true
-		return fn(cmd.Context(), trimmed)
+		return fn(cmd.Context(), names)
 	}
 }
 

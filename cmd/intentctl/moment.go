@@ -17,7 +17,7 @@ func (m *moment) Type() string { return "age|time" }
 func (m *moment) String() string { return string(*m) }
 
 func (m *moment) Set(s string) error {
-	if !filters.IsMoment(s) { // Nor is an empty text, so that an unset variable can't widen a selection.
+	if !filters.IsMoment(s) {
 		return errors.New(`use a value such as 2h or 3d, or a time in UTC, such as "2026-12-28 14:05"`)
 	}
 	*m = moment(s)

@@ -17,17 +17,9 @@ func registerResponse(cmd *cobra.Command, r *rulings.Ruling) {
 }
 
 // checkResponse returns an error unless the flags of a confirmation have a valid response, or none.
-// A flag that is empty, as an unset variable leaves it, must not pass for one that was left out.
 func checkResponse(cmd *cobra.Command, r rulings.Ruling) error {
-	hasResponse := cmd.Flags().Changed("response")
-	hasStatus := cmd.Flags().Changed("status")
-	switch {
-	case hasStatus && !hasResponse:
+	if cmd.Flags().Changed("status") && !cmd.Flags().Changed("response") {
 		return usageErrorf("--status needs --response; if the program reads no body, add --response '{}'")
-	case hasResponse && r.Response == "":
-		return usageErrorf("--response is empty: pass the body as JSON, or '{}' if the program reads none")
-	case hasStatus && r.Status == "":
-		return usageErrorf("--status is empty: pass a number from 200 to 299, or leave it out")
 	}
 
 	if _, invalid := r.Supplied(); invalid != nil {
