@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 
@@ -12,6 +13,7 @@ import (
 	"github.com/intentlog/intentlog/internal/ids"
 	"github.com/intentlog/intentlog/internal/ops/backlog"
 	"github.com/intentlog/intentlog/internal/ops/display"
+	"github.com/intentlog/intentlog/internal/ops/explain"
 	"github.com/intentlog/intentlog/internal/ops/filters"
 	"github.com/intentlog/intentlog/internal/ops/jobs"
 	"github.com/intentlog/intentlog/internal/ops/rulings"
@@ -69,7 +71,10 @@ The command says whose pause it has ended, and counts the requests that it relea
 It counts those of wrapped clients separately: queue their messages again, or cancel them.
 
 If a wider pause, such as '*', still covers the target, the command names it and exits with status 1.
-Narrower pauses stay, and the command lists them.`,
+Narrower pauses stay, and the command lists them.
+
+The count can take ten seconds. If somebody pauses the same TARGET meanwhile, the command resumes
+nothing, shows their reason, and exits with status 1.`,
 		Example: "  intentctl resume bank --by ada",
 		RunE: t.run(func(ctx context.Context, args []string) error {
 			if err := checkPattern(args[0]); err != nil {
@@ -107,10 +112,14 @@ func pause(ctx context.Context, t *tool, log store.WorkerStore, target string, s
 		return usageErrorf("--until: %w", err)
 	}
 
-	if err := engine.New(log, engine.Options{}).Pause(ctx, target, signature.By, signature.Why, end); err != nil {
+	p, err := rulings.Pause(ctx, log, target, signature, end)
+	if err != nil {
 		return err
 	}
-	switch old := before.At(now).Named(target); {
+	old := before.At(now).Named(target)
+	switch notApplied := explain.EndNotApplied(p, end, now); {
+	case notApplied != "":
+		t.printf("%s\n", notApplied)
 	case old == nil:
 	case !old.MayShorten(signature.By):
 		t.printf("The target was already paused by somebody else, so the later end applies.\n")
@@ -140,23 +149,30 @@ func resume(ctx context.Context, t *tool, log store.WorkerStore, target string, 
 		return err
 	}
 
-	release := backlog.CountRelease(ctx, log, before.At(now), target)
-	ended, err := engine.New(log, engine.Options{}).Resume(ctx, target, display.Trim(signature.By), display.Trim(signature.Why))
-	if ended != nil {
-		t.printf("%s\n", release.Text(ended))
+	r, err := rulings.Resume(ctx, log, before.At(now), target, signature)
+	if r.Ended != nil {
+		t.printf("%s\n", r.Release.Text(r.Ended))
 	}
-	if err != nil {
+
+	var refusal error
+	switch remaining := explain.StillPaused(r.Lasting, target); {
+	case errors.Is(err, rulings.ErrPauseChanged):
+		refusal = fmt.Errorf("nothing was resumed, because somebody has paused %s while this command ran: read their reason before you resume again", explain.PatternName(target))
+	case err != nil:
 		return err
-	}
-	if ended == nil {
+	case r.Lasting.Of(target) != nil:
+		refusal = errors.New(remaining)
+	case r.Ended == nil:
 		t.printf("There is no pause of %s, so nothing was changed.\n", target)
+	case remaining != "":
+		t.printf("%s\n", remaining)
 	}
 
 	o, err := backlog.ReadOverview(ctx, log)
 	if err == nil {
 		printPauses(t, o.Pauses(""))
 	}
-	return err
+	return errors.Join(refusal, err)
 }
 
 // printPauses describes each pause, and says how to end it.

@@ -39,7 +39,7 @@ func TestPause(t *testing.T) {
 		require.Contains(t, f.run(ctx, exitFailure, command), "resume", command)
 	}
 
-	require.Contains(t, f.run(ctx, exitFailure, "resume bank/acme"), `until you resume "Bank" too`)
+	require.Contains(t, f.run(ctx, exitFailure, "resume bank/acme"), "Nothing is sent to bank/acme yet. Bank is still paused by ada: prices.")
 	require.Equal(t, "Bank is resumed. The pause was set by ada: prices. This releases 3 requests. By action: send (3).\n", f.run(ctx, exitOK, "resume bank --by bob"))
 	require.Contains(t, f.run(ctx, exitOK, "resume bank"), "There is no pause of bank")
 	require.Regexp(t, `(?s)Done\n.*Paused Bank by ada: prices\.\n.*Resumed bank by bob\.\n$`, f.run(ctx, exitOK, "trace intentlog:pauses"))
@@ -60,7 +60,7 @@ func TestPauseOfSeveralOperators(t *testing.T) {
 
 	f.run(ctx, exitOK, "pause bank/acme"+byAda)
 	f.run(ctx, exitOK, "pause bank"+byAda)
-	require.Regexp(t, `the later end applies\.\n(?s:.*)bank is paused by ada since \d\d:\d\d UTC: prices; also by bob: maintenance\. `,
+	require.Regexp(t, `It lasts until it is resumed\.\n(?s:.*)bank is paused by ada since \d\d:\d\d UTC: prices; also by bob: maintenance\. `,
 		f.run(ctx, exitOK, "pause bank --by bob --why maintenance --until 1s"))
 	_, err := w.RunOnce(ctx, "order-0")
 	require.NoError(t, err)

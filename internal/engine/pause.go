@@ -3,6 +3,7 @@ package engine
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -80,26 +81,47 @@ func (e *Engine) awaitPause(ctx context.Context, pattern string) error {
 // Resume ends the pause with the given pattern, and returns it, or nil if there was none. It also
 // returns an error if another pause still covers the pattern.
 func (e *Engine) Resume(ctx context.Context, pattern, by, why string) (*history.Pause, error) {
+	ended, lasting, err := e.endPause(ctx, pattern, by, why, func(*history.Pause) bool { return true })
+	if wider := lasting.Of(strings.TrimSpace(pattern)); wider != nil {
+		err = fmt.Errorf("resume %s: nothing is sent until you resume %q too, because %s", ids.QuoteID(pattern), wider.Target, wider)
+	}
+	return ended, err
+}
+
+// ErrPauseChanged means that [Engine.ResumeSeen] has left a pause as it is.
+var ErrPauseChanged = errors.New("the pause has changed in the meantime")
+
+// ResumeSeen is like [Engine.Resume], but ends the pause only if its owners, reasons and end are
+// still those of seen, which is nil if the caller saw no pause. It returns the pauses that remain,
+// and takes none of them for an error.
+func (e *Engine) ResumeSeen(ctx context.Context, pattern, by, why string, seen *history.Pause) (ended *history.Pause, lasting history.Pauses, _ error) {
+	return e.endPause(ctx, pattern, by, why, func(p *history.Pause) bool {
+		return seen != nil && p.ID == seen.ID && p.End.Equal(seen.End) && slices.Equal(p.Owners, seen.Owners)
+	})
+}
+
+// endPause ends a pause if mayEnd accepts it. That is asked within the transaction, so nobody can
+// join the pause between the check and the append.
+func (e *Engine) endPause(ctx context.Context, pattern, by, why string, mayEnd func(*history.Pause) bool) (*history.Pause, history.Pauses, error) {
 	var ended *history.Pause
 	change := history.PauseChange{Target: pattern, Resume: true, By: by, Why: why}
 	lasting, err := e.changePause(ctx, change, func(_ *history.PauseChange, lasting *history.Pause, _ time.Time) (isNews bool, _ error) {
+		if lasting != nil && !mayEnd(lasting) {
+			return false, ErrPauseChanged
+		}
 		ended = cmp.Or(lasting, ended) // An append that seemed to fail may have ended it.
 		return lasting != nil, nil
 	})
 	if err != nil {
-		return nil, fmt.Errorf("resume %s: %w", ids.QuoteID(pattern), err)
+		return nil, nil, fmt.Errorf("resume %s: %w", ids.QuoteID(pattern), err)
 	}
 
 	if len(lasting) == 0 {
-		err = e.ClosePauses(ctx)
+		if err := e.ClosePauses(ctx); err != nil {
+			return ended, nil, fmt.Errorf("resume %s: %w", ids.QuoteID(pattern), err)
+		}
 	}
-	if wider := lasting.Of(strings.TrimSpace(pattern)); wider != nil {
-		err = fmt.Errorf("nothing is sent until you resume %q too, because %s", wider.Target, wider)
-	}
-	if err != nil {
-		return ended, fmt.Errorf("resume %s: %w", ids.QuoteID(pattern), err)
-	}
-	return ended, nil
+	return ended, lasting, nil
 }
 
 // changePause records a change if complete says that it is news, and returns the pauses that last

@@ -25,6 +25,7 @@ type Release struct {
 	wrapped   int        // further ones, which only their programs send
 	names     jobs.Names // only the most frequent ones
 	isPartial bool       // not all jobs could be read
+	isUnknown bool       // the count was made by another process
 }
 
 // CountRelease counts the requests that wait for the pause with a pattern, and for no other. Call it
@@ -89,6 +90,8 @@ func (r Release) Text(ended *history.Pause) string {
 func (r Release) released() string {
 	text := "This releases "
 	switch {
+	case r.isUnknown:
+		return "It had already been resumed, so this page can't count what that released."
 	case r.isPartial:
 		text += "at least " + display.Requests(r.requests) + ", but not all could be counted."
 	case r.requests == 0:
@@ -129,7 +132,7 @@ func (r Release) Values() url.Values {
 
 // ParseRelease decodes the result of [Release.Values], and ignores what that can't have written.
 func ParseRelease(v url.Values) Release {
-	r := Release{names: jobs.Names{}, isPartial: v.Has("partial")}
+	r := Release{names: jobs.Names{}, isPartial: v.Has("partial"), isUnknown: !v.Has("released")}
 	r.requests, _ = strconv.Atoi(v.Get("released"))
 	r.wrapped, _ = strconv.Atoi(v.Get("wrapped"))
 	for i := range min(len(v["action"]), len(v["count"]), jobs.MaxNames) {

@@ -2,6 +2,7 @@ package explain
 
 import (
 	"context"
+	"strings"
 	"time"
 
 	"github.com/intentlog/intentlog/internal/decide"
@@ -50,9 +51,14 @@ func PauseNote(ctx context.Context, log store.WorkerStore, t *jobs.Timeline) str
 	if t.Err != nil || (!waitsForWorker && x.Reason != string(receipt.ReasonAwaitingCall)) {
 		return ""
 	}
+	return PauseNoteAt(ctx, log, x.Target)
+}
 
+// PauseNoteAt is like [PauseNote] for a job whose next request goes to the given target, whatever
+// else that request waits for.
+func PauseNoteAt(ctx context.Context, log store.WorkerStore, target string) string {
 	all, now, _ := engine.ViewPauses(ctx, log)
-	p := all.At(now).Of(x.Target)
+	p := all.At(now).Of(target)
 	if p == nil {
 		return ""
 	}
@@ -61,6 +67,37 @@ func PauseNote(ctx context.Context, log store.WorkerStore, t *jobs.Timeline) str
 		verb = "are"
 	}
 	return display.Sentence(Signed("Nothing is sent for this job while "+PatternName(p.Target)+" "+verb+" paused", "", p.Owners))
+}
+
+// EndNotApplied tells an operator that a pause lasts longer than they have asked for. It returns ""
+// if it doesn't, or if p is nil.
+func EndNotApplied(p *history.Pause, asked, now time.Time) string {
+	if p == nil || asked.IsZero() || p.IsOver(asked) {
+		return ""
+	}
+
+	end := "it is resumed"
+	if !p.End.IsZero() {
+		end = display.Clock(p.End, now)
+	}
+	return "Your end doesn't apply, because you have joined somebody else's pause of " + PatternName(p.Target) + ". It lasts until " + end + "."
+}
+
+// StillPaused says which of the lasting pauses still stop requests to a target that was resumed. It
+// returns "" if none does.
+func StillPaused(lasting history.Pauses, resumed string) string {
+	var sentences []string
+	if lasting.Of(resumed) != nil {
+		sentences = append(sentences, "Nothing is sent to "+PatternName(resumed)+" yet.")
+	}
+
+	ended := history.Pause{Target: resumed}
+	for _, p := range lasting {
+		if p.Covers(resumed) || ended.Covers(p.Target) {
+			sentences = append(sentences, display.Sentence(Signed(WithVerb(p.Target, "is", "are")+" still paused", "", p.Owners)))
+		}
+	}
+	return strings.Join(sentences, " ")
 }
 
 // pauseChanged describes the claim for a pause or a resume.

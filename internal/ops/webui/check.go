@@ -22,7 +22,8 @@ func (srv *server) check(w http.ResponseWriter, r *http.Request, f form) error {
 	f.Decision = explain.CheckNow
 	isList := f.Scope != ""
 	if !isList && srv.worker != nil {
-		f.Notice, f.Alert = srv.checkNotice(srv.recoverNow(r.Context(), f.job()))
+		result := srv.recoverNow(r.Context(), f.job())
+		f.Notice, f.Alert = srv.checkNotice(result, srv.pauseNote(r.Context(), f.job()))
 		return srv.job(w, r, f.Job, f)
 	}
 
@@ -47,8 +48,18 @@ func (srv *server) check(w http.ResponseWriter, r *http.Request, f form) error {
 		f.Alert = notRequested + strings.Join(tally.Notes(), " ")
 	} else {
 		f.Notice = "A running worker will check it, if it is still on hold. Reload the page in a moment. " + explain.LoopKeepsSchedule + " " + explain.CheckMayFail
+		f.Alert = srv.pauseNote(r.Context(), f.job())
 	}
 	return srv.job(w, r, f.Job, f)
+}
+
+// pauseNote names the pause that keeps a check from sending a job's request, or returns "".
+func (srv *server) pauseNote(ctx context.Context, job string) string {
+	t := jobs.Read(ctx, srv.log, job)
+	if t.Err != nil { // The job's page shows the failure.
+		return ""
+	}
+	return explain.PauseNoteAt(ctx, srv.log, t.Job.Index().Target)
 }
 
 // recoverNow runs the worker on a job, and returns the result for the last action that it reached.
@@ -67,11 +78,12 @@ func (srv *server) recoverNow(ctx context.Context, job string) runner.Result {
 }
 
 // checkNotice tells the operator how a check went: with a notice if it has a result, or else an alert.
+// paused is the result of [server.pauseNote].
 //
 // A lookup that settles nothing often leaves the hold as it is, with an old "no record" as its
 // message. An operator who took that for the result of this check could resend a request that has
 // since arrived.
-func (srv *server) checkNotice(result runner.Result) (notice, alert string) {
+func (srv *server) checkNotice(result runner.Result, paused string) (notice, alert string) {
 	const checked = "Checked just now. The page shows the result."
 	const outdated = " What the page says about the service may be out of date."
 
@@ -92,6 +104,8 @@ func (srv *server) checkNotice(result runner.Result) (notice, alert string) {
 		return checked, ""
 	case result.NoTarget != nil:
 		return "", because("This check failed", "this program's target is missing, or can't handle the request", decide.ErrorText(result.NoTarget, ""))
+	case lookup == nil && paused != "":
+		return "", "The service was not asked. " + paused
 	case lookup == nil && result.Decision != decide.Send:
 		return "", "The service was not asked. Either the worker is holding requests back, or its contract has no Lookup." + outdated
 	case lookup.Failed() && lookup.Reason != receipt.ReasonUnclearRefusal: // That reason is an answer.
@@ -101,7 +115,7 @@ func (srv *server) checkNotice(result runner.Result) (notice, alert string) {
 	case lookup.Is(decide.InFlight):
 		return "Checked just now. The service is still processing the request.", ""
 	}
-	return checked, ""
+	return strings.TrimSpace(checked + " " + paused), ""
 }
 
 // kindOf describes a lookup that has no answer, without quoting the service.

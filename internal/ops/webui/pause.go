@@ -1,13 +1,23 @@
 package webui
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
 
 	"github.com/intentlog/intentlog/internal/engine"
+	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/ids"
 	"github.com/intentlog/intentlog/internal/ops/backlog"
 	"github.com/intentlog/intentlog/internal/ops/display"
+	"github.com/intentlog/intentlog/internal/ops/explain"
 	"github.com/intentlog/intentlog/internal/ops/filters"
 	"github.com/intentlog/intentlog/internal/ops/jobs"
 	"github.com/intentlog/intentlog/internal/ops/rulings"
@@ -43,11 +53,37 @@ func (srv *server) pause(w http.ResponseWriter, r *http.Request, common form) er
 		return srv.showOverview(w, r, f)
 	}
 
-	if err := srv.writer.Pause(ctx, f.Target, signature.By, signature.Why, end); err != nil {
+	p, err := rulings.Pause(ctx, srv.log, f.Target, signature, end)
+	if err != nil {
 		return &problem{http.StatusServiceUnavailable, "The pause may not hold", "Go back and submit it again, which is safe. The error was: " + display.Line(err.Error(), 500)}
 	}
-	redirect(w, "./")
+
+	next := "./"
+	if explain.EndNotApplied(p, end, now) != "" {
+		next += "?" + url.Values{"joined": {p.ID}, "end": {strconv.FormatInt(end.UnixMilli(), 10)}}.Encode()
+	}
+	redirect(w, next)
 	return nil
+}
+
+// resumption is shared by all submissions of the form that resumes one pause. After a double click
+// the operator sees only the second answer, and by then workers are sending what the first has
+// counted.
+type resumption struct {
+	sync.Mutex
+	release *backlog.Release // nil unless this process has ended the pause
+}
+
+// resumptions maps the ID of a pause, which is unique even among logs, to its *resumption.
+var resumptions sync.Map
+
+// resumptionOf returns the resumption of a pause, which is kept for an hour.
+func resumptionOf(id string) *resumption {
+	r, isKnown := resumptions.LoadOrStore(id, new(resumption))
+	if !isKnown {
+		time.AfterFunc(time.Hour, func() { resumptions.Delete(id) })
+	}
+	return r.(*resumption)
 }
 
 // resume ends a pause, but only the one that the operator saw.
@@ -59,46 +95,75 @@ func (srv *server) resume(w http.ResponseWriter, r *http.Request, common form) e
 		return err
 	}
 
-	target := r.FormValue("target")
-	if p := all.At(now).Named(target); p != nil && p.String() != f.seen {
+	refuseChanged := func() error {
 		f.refuse(http.StatusConflict, "resume", "The pause has changed since you loaded the page. Read it again.")
 		return srv.showOverview(w, r, f)
 	}
+	p := all.Named(r.FormValue("target"))
+	switch {
+	case p == nil:
+		redirect(w, "./")
+		return nil
+	case !p.IsOver(now) && (p.ID != r.FormValue("pause") || display.Trim(p.String()) != f.seen):
+		return refuseChanged()
+	}
 
-	release := backlog.CountRelease(ctx, srv.log, all.At(now), target)
-	ended, err := srv.writer.Resume(ctx, target, display.Trim(f.by), "")
+	shared := resumptionOf(p.ID)
+	shared.Lock()
+	var resumed rulings.Resumed
+	if shared.release == nil {
+		resumed, err = rulings.Resume(ctx, srv.log, all.At(now), p.Target, rulings.Ruling{By: f.by})
+	}
+	if resumed.Ended != nil {
+		shared.release = &resumed.Release
+	}
+	release := shared.release
+	shared.Unlock()
+
+	if errors.Is(err, rulings.ErrPauseChanged) {
+		return refuseChanged()
+	}
 	if err != nil {
-		if ended != nil {
-			f.Notice = release.Text(ended)
+		if resumed.Ended != nil {
+			f.Notice = resumed.Release.Text(resumed.Ended)
 		}
 		f.status = http.StatusConflict
 		f.Field = "resume"
 		f.Error = "Requests may still be waiting: " + display.Line(err.Error(), 700)
 		return srv.showOverview(w, r, f)
 	}
-	if ended == nil {
-		redirect(w, "./")
-		return nil
-	}
 
-	result := release.Values()
-	result.Set("resumed", ended.ID)
+	result := url.Values{}
+	if release != nil {
+		result = release.Values()
+	}
+	result.Set("resumed", p.ID)
 	redirect(w, "./?"+result.Encode())
 	return nil
 }
 
-// resumeNotice returns what the page that follows a resume says about it, and "" for other pages.
+// resumeNotice returns what the page that follows a resume or a pause says about it, and "" for
+// other pages.
 func (srv *server) resumeNotice(r *http.Request) string {
 	result := r.URL.Query()
-	if !result.Has("resumed") {
+	id := cmp.Or(result.Get("resumed"), result.Get("joined"))
+	if id == "" {
 		return ""
 	}
 
-	all, _, _ := engine.ViewPauses(r.Context(), srv.log) // The overview shows a failure.
-	for _, p := range all {
-		if p.ID == result.Get("resumed") && p.Resume && all.Named(p.Target).ID == p.ID {
-			return backlog.ParseRelease(result).Text(&p)
-		}
+	all, now, _ := engine.ViewPauses(r.Context(), srv.log) // The overview shows a failure.
+	i := slices.IndexFunc(all, func(p history.Pause) bool { return p.ID == id })
+	if i < 0 || all.Named(all[i].Target).ID != id {
+		return ""
+	}
+
+	p := &all[i]
+	asked, err := strconv.ParseInt(result.Get("end"), 10, 64)
+	switch {
+	case result.Has("resumed") && p.Resume:
+		return strings.TrimSpace(backlog.ParseRelease(result).Text(p) + " " + explain.StillPaused(all.At(now), p.Target))
+	case err == nil && !p.IsOver(now):
+		return explain.EndNotApplied(p, time.UnixMilli(asked), now)
 	}
 	return ""
 }
