@@ -94,7 +94,7 @@ func TestEmptyVariableSelectsNothing(t *testing.T) {
 		} {
 			require.Contains(t, o.run(exitUsage, args...), "is empty", args)
 		}
-		require.ElementsMatch(t, []string{"lost On hold", "queued In progress"}, o.export("job state", "find"))
+		require.ElementsMatch(t, []string{"lost On hold", "queued In progress"}, o.export("job state", "find", "--target", "bank"))
 
 		o.run(exitOK, "confirm", "", "lost", "\r", "--by", "ada", "--why", "on the statement", "--reference", "")
 		o.run(exitOK, "pause", "bank", "--by", "ada", "--why", "wrong prices", "--until", "")
