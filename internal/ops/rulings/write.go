@@ -14,14 +14,12 @@ import (
 	"github.com/intentlog/intentlog/store"
 )
 
-// Writer records rulings and pauses in a log.
+// Writer records rulings in a log.
 type Writer struct {
 	Log     store.WorkerStore
 	Resolve func(ctx context.Context, r history.Resolution) error
 	Cancel  func(ctx context.Context, job, name string, c intentlog.Cancellation) error
 	GiveUp  func(ctx context.Context, job, by, why string) error
-	Pause   func(ctx context.Context, target, by, why string, end time.Time) error
-	Resume  func(ctx context.Context, target, by, why string) (ended *history.Pause, _ error)
 }
 
 // NewWriter returns a Writer with an engine of its own, which has no targets and never sends a
@@ -32,7 +30,7 @@ func NewWriter(ctx context.Context, log store.WorkerStore) Writer {
 		_, err := e.Cancel(ctx, job, name, c)
 		return err
 	}
-	return Writer{Log: log, Resolve: e.Resolve, Cancel: cancel, GiveUp: e.GiveUp, Pause: e.Pause, Resume: e.Resume}
+	return Writer{Log: log, Resolve: e.Resolve, Cancel: cancel, GiveUp: e.GiveUp}
 }
 
 // patience limits how long a ruling waits for a retry that is in flight.
