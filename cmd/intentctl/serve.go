@@ -105,7 +105,11 @@ func requireKey(next http.Handler, key string) http.Handler {
 
 		if sent, err := r.Cookie(cookie); err != nil || !isKey(sent.Value) {
 			w.Header().Set("Connection", "close")
-			http.Error(w, "Access denied. Open the full URL that intentctl serve printed, including its key.", http.StatusForbidden)
+			text := "Access denied. Open the full URL that intentctl serve printed, including its key."
+			if r.Method == http.MethodPost { // A restart changes the key while a form is open.
+				text = "Nothing was saved. " + text + " If the console has restarted, it has printed a new one. Then fill in the form again."
+			}
+			http.Error(w, text, http.StatusForbidden)
 			return
 		}
 		next.ServeHTTP(w, r)
