@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"strings"
 	"text/tabwriter"
@@ -110,6 +111,11 @@ func (l *lister) list(ctx context.Context, log store.WorkerStore) error {
 		l.printTotals(o, q)
 	}
 
+	// An empty list looks like the end of a batch, although a part of it may be in another state.
+	hasTotals := isCounted(q) && !l.largest && !l.csv && !l.json
+	if err == nil && matches == 0 && q.SpansStates() && !hasTotals {
+		err = printStillOpen(ctx, &notes, log, o, q)
+	}
 	if err == nil && l.state == "" && q.SelectsActions() {
 		notes.printf("This covers only holds. Add --state active for the requests that wait to be sent, or use intentctl find for all.\n")
 	}
@@ -223,6 +229,22 @@ func (l *lister) printTable(ctx context.Context, log store.WorkerStore, o *backl
 	l.printRest(maxRows, listing.Matches, "requests", "")
 	l.printMixOf(listing.Rows)
 	return listing.Matches, nil
+}
+
+// printStillOpen counts what the filter of q matches in each state, next to the flag that lists it.
+func printStillOpen(ctx context.Context, t *tool, log store.WorkerStore, o *backlog.Overview, q backlog.Query) error {
+	open, err := q.StillOpen(ctx, log, o)
+	if err != nil {
+		return err
+	}
+
+	var counts []string
+	for _, r := range open {
+		state, _ := r.State.Indexed()
+		counts = append(counts, display.Requests(r.Requests)+" "+strings.ToLower(string(r.State))+" (--state "+state.String()+")")
+	}
+	t.printf("Still open with this filter: %s.\n", cmp.Or(strings.Join(counts, ", "), "nothing"))
+	return nil
 }
 
 // printMixOf points out if the holds in a table have different failures.

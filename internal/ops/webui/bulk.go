@@ -26,7 +26,7 @@ type workView struct {
 	Remains []remainder // after a cancellation
 }
 
-// remainder is a list of the requests that a cancellation has left open.
+// remainder is a list of the requests that are still open with some filter.
 type remainder struct{ Text, Link string }
 
 // applyToList applies a decision or a check to the selected requests of a list, or to all of them.
@@ -68,8 +68,18 @@ func (srv *server) applyToList(w http.ResponseWriter, r *http.Request, f form) e
 		}
 
 		v.Tally = s.Apply(ctx, srv.writer, done)
-		if f.Decision == jobs.Cancel {
-			v.Remains = srv.remainders(ctx, q)
+
+		// The decision has changed which jobs are open, and which of them wait for a pause.
+		after, err := backlog.ReadOverview(ctx, srv.log)
+		if err == nil {
+			v.Pauses = after.Pauses(q.Target)
+		}
+		switch {
+		case f.Decision != jobs.Cancel:
+		case err != nil:
+			v.Remains = unknownRemainders
+		default:
+			v.Remains = srv.remainders(ctx, q, after)
 		}
 	})
 	srv.stream(w, r, http.StatusOK, "work", v)
@@ -123,48 +133,25 @@ func (srv *server) preview(ctx context.Context, v *listView) {
 	}
 }
 
-// remainders says how many requests still match the filter of a batch, in each state that
-// [statesToCheck] returns.
-func (srv *server) remainders(ctx context.Context, batch backlog.Query) (all []remainder) {
-	unknown := []remainder{{Text: "unknown, because the log could not be read"}}
-	o, err := backlog.ReadOverview(ctx, srv.log)
-	if err != nil {
-		return unknown
-	}
+var unknownRemainders = []remainder{{Text: "unknown, because the log could not be read"}}
 
-	states := statesToCheck(batch)
-	for _, state := range states {
-		q := o.Prepare(batch)
-		q.State = state
-		q.After = backlog.Cursor{}
-		l, err := q.List(ctx, srv.log, o, 1, false, func(int) {})
-		if err != nil {
-			return unknown
-		}
-		if l.Matches > 0 {
-			all = append(all, remainder{display.Requests(l.Matches) + " " + stateInWords(state), "list?" + valuesOf(q).Encode()})
-		}
+// remainders says how many requests still match the filter of q, with a link for each state.
+func (srv *server) remainders(ctx context.Context, q backlog.Query, o *backlog.Overview) (all []remainder) {
+	open, err := q.StillOpen(ctx, srv.log, o)
+	if err != nil {
+		return unknownRemainders
+	}
+	for _, r := range open {
+		all = append(all, remainder{display.Requests(r.Requests) + " " + stateInWords(r.State), "list?" + valuesOf(r.Query).Encode()})
 	}
 
 	switch {
 	case len(all) > 0:
 		return all
-	case len(states) == 1:
-		return []remainder{{Text: "nothing " + stateInWords(states[0])}}
+	case q.SpansStates():
+		return []remainder{{Text: "nothing"}}
 	}
-	return []remainder{{Text: "nothing"}}
-}
-
-// statesToCheck returns the states in which the rest of a batch can be found. In another state, a
-// filter for holds would have to lose a part, and one with nothing but the state would select the
-// whole log. Either would invite the operator to cancel requests that were never in the batch.
-func statesToCheck(batch backlog.Query) []jobs.State {
-	filter := valuesOf(batch)
-	filter.Del("state")
-	if batch.NeedsHolds() || len(filter) == 0 {
-		return []jobs.State{batch.State}
-	}
-	return []jobs.State{jobs.InProgress, jobs.OnHold, jobs.Pending}
+	return []remainder{{Text: "nothing " + stateInWords(q.State)}}
 }
 
 // stateInWords returns the state of a query as part of a sentence, such as "on hold".

@@ -44,15 +44,16 @@ type form struct {
 
 	resolving rulings.Resolving // among shown
 
-	Field, Error string             // which field is wrong, and how
-	Risks        []explain.Risk     // for the decision, including those of requests on other pages
-	Mix          explain.Mix        // failures of the holds that a bulk decision would apply to
-	Later        explain.Later      // what is sent after a bulk decision, if the page hadn't said so
-	Notice       string             // result of a check, or of a repeated decision
-	Alert        string             // why a check has no result
-	status       int                // HTTP status of the response; zero means 200
-	outdated     bool               // the list's requests were found to have changed
-	selection    *rulings.Selection // nil if none was made
+	Field, Error  string             // which field is wrong, and how
+	Risks         []explain.Risk     // for the decision, including those of requests on other pages
+	Mix           explain.Mix        // failures of the holds that a bulk decision would apply to
+	Later         explain.Later      // what is sent after a bulk decision, if the page hadn't said so
+	Notice        string             // result of a check, or of a repeated decision
+	Alert         string             // why a check has no result
+	status        int                // HTTP status of the response; zero means 200
+	outdated      bool               // the list's requests were found to have changed
+	repeatsCancel bool               // Notice answers a cancellation that was already saved
+	selection     *rulings.Selection // nil if none was made
 }
 
 func formOf(r *http.Request, user string) form {
@@ -226,7 +227,7 @@ func (f *form) checkSelection(ctx context.Context, log store.WorkerStore, s *rul
 	case f.Decision == explain.CheckNow: // A check is harmless.
 		return f.Error == ""
 	case isRepeated: // The form was submitted twice, and the operator sees only this answer.
-		*f = form{Notice: news}
+		*f = form{Notice: news, repeatsCancel: f.Decision == jobs.Cancel}
 		return false
 	case !isApproved:
 		f.refuseOutdated(s.Ready(), news)

@@ -35,13 +35,25 @@ func (srv *server) list(w http.ResponseWriter, r *http.Request, f form) error {
 		v.NoCheck = explain.CheckElsewhere
 	}
 	byAmount := r.FormValue("order") == "amount" && !srv.HidePayloads
-	if !q.ReadsAll(byAmount) {
-		listing, err := q.List(ctx, srv.log, o, pageRows, false, func(int) {})
+	read := func(progress func(int)) error {
+		listing, err := q.List(ctx, srv.log, o, pageRows, byAmount, progress)
 		if err != nil {
 			return err
 		}
 		v.fill(listing, srv.rows(listing.Rows))
 		srv.preview(ctx, v)
+
+		// An empty list looks like the end of a batch, although a part of it may be in another state.
+		if v.Count == 0 || f.repeatsCancel {
+			v.Remains = srv.remainders(ctx, q, o)
+		}
+		return nil
+	}
+
+	if !q.ReadsAll(byAmount) {
+		if err := read(func(int) {}); err != nil {
+			return err
+		}
 		srv.show(w, r, f.httpStatus(), "list", v)
 		return nil
 	}
@@ -49,13 +61,9 @@ func (srv *server) list(w http.ResponseWriter, r *http.Request, f form) error {
 	v.Title = "Reading the requests"
 	v.Progress = srv.withProgress(w, func(report func(progress)) {
 		defer srv.acquire(ctx)()
-		listing, err := q.List(ctx, srv.log, o, pageRows, byAmount, func(n int) { report(progress{N: n}) })
-		if err != nil {
+		if err := read(func(n int) { report(progress{N: n}) }); err != nil {
 			v.Error = "The requests cannot be read: " + display.Line(err.Error(), 300)
-			return
 		}
-		v.fill(listing, srv.rows(listing.Rows))
-		srv.preview(ctx, v)
 	})
 	srv.stream(w, r, f.httpStatus(), "list", v)
 	return nil
@@ -71,6 +79,7 @@ type listView struct {
 	Query         url.Values // the current filter
 	After         string     // the cursor at which this page starts
 	Indexed, Held int        // jobs of the groups, and held jobs in the whole log
+	Unheld        string     // counts the other open jobs in the whole log
 	Services      []string   // for the filter
 	Pauses        []backlog.Pause
 	Typo          string // the mistake in the filter; if set, the page has only that filter
@@ -85,6 +94,7 @@ type listView struct {
 	Count    int            // rows in the list
 	Group    *backlog.Group // set if all rows belong to one
 	Rows     []row
+	Remains  []remainder // set if the list is empty, or answers a repeated cancellation
 	More     string      // link to the next page
 	Shown    int         // requests to which a decision for the whole list can apply
 	Until    int64       // when the list had those, by the log's clock
@@ -104,7 +114,7 @@ type listView struct {
 
 func newListView(fr frame, r *http.Request, q backlog.Query, o *backlog.Overview, f form) *listView {
 	v := &listView{
-		frame: fr, Query: valuesOf(q), After: r.FormValue("after"), Indexed: o.Jobs(q), Held: o.Jobs(backlog.Query{}),
+		frame: fr, Query: valuesOf(q), After: r.FormValue("after"), Indexed: o.Jobs(q), Held: o.Jobs(backlog.Query{}), Unheld: o.Unheld(""),
 		Services: o.Services(), Pauses: o.Pauses(q.Target), Form: f, batch: rulings.Batch{Query: q}, groups: o.Groups(q),
 	}
 	v.Notice = f.Notice
