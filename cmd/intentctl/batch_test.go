@@ -244,7 +244,7 @@ func TestDecisionByFilterLeavesResolvingHolds(t *testing.T) {
 			require.ElementsMatch(t, []string{"manual-0", "manual-1"}, b.jobsIn(state))
 			require.Contains(t, saved, "Affected: arrived/invoice, unsent/invoice.")
 
-			b.say(exitOK, verdict+" arrived unsent"+asAda)
+			b.say(exitOK, verdict+" arrived unsent --auto"+asAda)
 			require.Len(t, b.jobsIn(state), 4)
 		})
 	}
@@ -257,7 +257,7 @@ func TestAutoIsAFilter(t *testing.T) {
 		require.ElementsMatch(t, []string{"arrived", "unsent"}, b.export("job", "list", "--auto"))
 		require.Contains(t, b.say(exitAttention, "list --auto"), "0 jobs need a decision, 2 may resolve")
 		require.Contains(t, b.say(exitAttention, "list --auto=false"), "2 jobs need a decision, 0 may resolve")
-		for _, wrong := range []string{"list --auto --state active", "list --auto=perhaps", "retry --auto false"} {
+		for _, wrong := range []string{"list --auto --state active", "list --auto=perhaps", "retry --auto=false arrived"} {
 			b.say(exitUsage, wrong)
 		}
 
@@ -314,7 +314,7 @@ func TestWholeListLeavesResolvingHolds(t *testing.T) {
 		require.ElementsMatch(t, []string{"manual-0", "manual-1", "unsent"}, b.work(b.jobs...))
 
 		require.Contains(t, b.decideList(b.console.get("/list"), "confirm", "all", "1"), "All of these requests may resolve automatically")
-		b.decideList(b.console.get("/list?auto=true"), "retry", "all", "1")
+		b.decideList(b.console.get("/list?auto=true"), "retry", "selected", "1")
 		require.Equal(t, []string{"arrived"}, b.work(b.jobs...))
 
 		b.hold("cards", "/lose", "ticked")

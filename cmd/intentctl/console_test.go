@@ -48,11 +48,11 @@ func (c tab) save(form url.Values) string {
 
 var hiddenInput = regexp.MustCompile(`<input type="(hidden|checkbox)" name="(\w+)" value="([^"]*)"`)
 
-// fill completes the form of a page, with every row ticked. scope is empty on a job's page.
+// fill completes the form of a page, with only the rows ticked. scope is empty on a job's page.
 func fill(page, decision, scope string) url.Values {
 	form := url.Values{"decision": {decision}, "why": {"asked"}, "scope": {scope}}
 	for _, input := range hiddenInput.FindAllStringSubmatch(page, -1) {
-		if value := html.UnescapeString(input[3]); value != "" && !slices.Contains(form[input[2]], value) {
+		if value := html.UnescapeString(input[3]); value != "" && input[2] != "anyway" && !slices.Contains(form[input[2]], value) {
 			form.Add(input[2], value)
 		}
 	}

@@ -52,7 +52,8 @@ whether the requests failed in different ways, such as with a 503 or a broken co
 --failure to decide only those that failed in one way.
 
 A filter leaves the holds that could resolve automatically at the time of the dry run, and names them.
-To decide those, select them with --auto. A retry leaves only those whose requests may have arrived.
+To decide those, select them with --auto. Several names leave them too, and make the command exit
+with status 1, unless you add --auto. A retry leaves only those whose requests may have arrived.
 
 With a filter or several names, a hold with the reason duplicate_effect or contradicted is left as it
 is, and named. Decide it by itself, or select it with --reason.`,
@@ -84,6 +85,11 @@ func (r *resolver) resolve(ctx context.Context, log store.WorkerStore, args []st
 	}
 	if r.ruling.HasResponse() && len(args) != 1 {
 		return usageErrorf("--response applies to a single request: name exactly one hold, or omit --response")
+	}
+
+	r.ruling.TakesResolving = r.auto != nil && *r.auto
+	if r.ruling.TakesResolving && len(args) > 0 {
+		r.auto = nil // With names, the flag only gives consent, and is no filter.
 	}
 	if err := errors.Join(r.checkExclusive(args), r.approval.check(args)); err != nil {
 		return err
@@ -117,7 +123,7 @@ func (r *resolver) resolve(ctx context.Context, log store.WorkerStore, args []st
 	}
 
 	err = printTally(ctx, r.tool, apply(ctx, r.tool, log, s))
-	if len(args) > 0 && s.Contradictory > 0 { // Unlike a dry run's count, the names included them.
+	if len(args) > 0 && s.Contradictory+len(s.Spared()) > 0 { // Unlike a dry run's count, the names included them.
 		return exitFailure
 	}
 	return err

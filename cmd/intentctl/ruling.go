@@ -43,9 +43,10 @@ func cleanRuling(r rulings.Ruling) (rulings.Ruling, error) {
 }
 
 // selectNamed selects what the job, action or hold IDs stand for. It fails if the ruling can't land
-// on one of them, so that nothing is applied halfway. Only a contradiction among several is left out.
+// on one of them, so that nothing is applied halfway. Of several names, it only leaves out the
+// contradictions, and the holds that may resolve automatically.
 func selectNamed(ctx context.Context, t *tool, log store.WorkerStore, r rulings.Ruling, args []string) (*rulings.Selection, error) {
-	s := &rulings.Selection{Ruling: r, IsBulk: len(args) > 1}
+	s := &rulings.Selection{Ruling: r, IsBulk: len(args) > 1, NamesSeveral: len(args) > 1}
 	for batch := range slices.Chunk(args, jobs.BatchSize) {
 		names, err := rulings.ReadNames(ctx, log, batch...)
 		if err != nil {
@@ -105,7 +106,7 @@ func addName(t *tool, s *rulings.Selection, arg string, name rulings.Name, verbo
 	for i, answer := range s.Add(job, points...) {
 		d := answer.Decision
 		switch answer.Result {
-		case rulings.Lands, rulings.Busy, rulings.Contradictory:
+		case rulings.Lands, rulings.Busy, rulings.Contradictory, rulings.MayResolve:
 		case rulings.Impossible:
 			if err := whyImpossible(job, points[i], s.Verdict); err != nil {
 				return err

@@ -191,6 +191,9 @@ func (d *desk) prepareForm(job, by, verdict string, auto bool) func() string {
 
 	console := newTab(d.t, d.Store, by)
 	form := fill(console.get(path), verdict, scope)
+	if auto {
+		form.Set("anyway", "yes")
+	}
 	return func() string {
 		return strings.Replace(console.save(form), "Your decision was saved.", "1 decision saved", 1)
 	}

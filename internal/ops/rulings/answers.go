@@ -172,6 +172,8 @@ func (as *Answers) explain(s *Selection) (sentences []string) {
 	return sentences
 }
 
+const howToTake = "To decide such holds anyway, use --auto, or in the console tick “Also decide those that may resolve automatically”."
+
 // leftOut explains the requests that had matched, but to which a verdict didn't apply.
 func (as *Answers) leftOut(verdict string) (notes []string) {
 	for _, left := range as.Left() {
@@ -180,11 +182,11 @@ func (as *Answers) leftOut(verdict string) (notes []string) {
 
 	if names := as.named(MayResolve, ""); names != nil {
 		notes = append(notes, display.Count(len(names), "request is", "requests are")+" left to the workers, and may resolve automatically. "+
-			"To decide such holds anyway, filter by --auto, or in the console by “Waiting for”."+affected(names, len(names)))
+			howToTake+affected(names, len(names)))
 	}
 
 	if names := as.named(MayResolve, awaitsCall); names != nil {
-		notes = append(notes, explain.AwaitCalls(len(names))+" To decide such holds anyway, filter by --auto, or in the console by “Waiting for”."+affected(names, len(names)))
+		notes = append(notes, explain.AwaitCalls(len(names))+" "+howToTake+affected(names, len(names)))
 	}
 	unsent := as.named(Impossible, awaitsCall)
 	if unsent != nil {

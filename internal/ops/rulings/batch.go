@@ -6,12 +6,9 @@ import (
 	"time"
 
 	"github.com/intentlog/intentlog/internal/backoff"
-	"github.com/intentlog/intentlog/internal/decide"
-	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/ops/backlog"
 	"github.com/intentlog/intentlog/internal/ops/display"
 	"github.com/intentlog/intentlog/internal/ops/jobs"
-	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
 )
 
@@ -169,18 +166,16 @@ func (c *collector) visit(t jobs.Listed) error {
 		case a == nil:
 		case c.leaves(a) && t.Job.Action(a.ID).Contradiction == nil:
 			// A contradiction that was left out is no part of the batch, even once somebody has closed it.
-		case b.resolving(then, a).LeftBy(c.Verdict) == 0:
+		case !c.spares(then, a):
 			points = append(points, Current(then.Timeline, a.ID))
-		case t.Job.Action(a.ID).Status.Open() && a.Wrapped:
-			c.Answers.add(a.ID, Answer{Result: MayResolve, reason: receipt.ReasonAwaitingCall})
 		case t.Job.Action(a.ID).Status.Open():
-			c.Answers.add(a.ID, Answer{Result: MayResolve})
+			c.Answers.add(a.ID, spared(a))
 		}
 	}
 
 	for i, answer := range c.Add(t.Timeline, points...) {
 		if answer.Result == Lands || answer.Result == Busy || answer.Result == Impossible {
-			r := b.resolving(then, then.Action(points[i].Action))
+			r := resolvingOf(then, then.Action(points[i].Action))
 			c.Resolving.Holds += r.Holds
 			c.Resolving.InDoubt += r.InDoubt
 		}
@@ -194,38 +189,4 @@ func (c *collector) visit(t jobs.Listed) error {
 		}
 	}
 	return nil
-}
-
-// Resolving counts holds that may resolve automatically. Nobody was asked to look into those, so
-// what an operator has found out about the others says nothing about them. If a lookup is failing,
-// for example, a retry would repeat the requests that the lookup is about to confirm. A decision by
-// filter therefore leaves them, unless the filter has [backlog.Query.Auto].
-type Resolving struct {
-	Holds   int
-	InDoubt int // those whose requests may have arrived
-}
-
-// LeftBy returns how many of the holds a verdict leaves.
-func (r Resolving) LeftBy(verdict string) int {
-	switch verdict {
-	case history.Confirm, history.Reject:
-		return r.Holds
-	case history.Retry: // A request that can't have arrived can't be repeated either.
-		return r.InDoubt
-	}
-	return 0
-}
-
-// resolving counts one action, if it may resolve automatically and the query doesn't ask for that.
-func (b Batch) resolving(l jobs.Listed, a *jobs.Action) (r Resolving) {
-	hold := a.CurrentHold()
-	if b.Auto != nil || hold == nil || !decide.AutoResolves(hold.Reason, l.IsManual(a)) {
-		return r
-	}
-
-	r.Holds = 1
-	if a.MayHaveArrived() {
-		r.InDoubt = 1
-	}
-	return r
 }

@@ -61,7 +61,7 @@ const (
 	Impossible                  // the request doesn't allow the verdict
 	WasStopped                  // the request was stopped before the author looked, and stays so
 	Contradictory               // a decision for many leaves the hold; see [Batch.Leaves]
-	MayResolve                  // a decision by filter leaves the hold to the workers; see [Resolving]
+	MayResolve                  // a decision for several leaves the hold to the workers; see [Resolving]
 )
 
 // Answer is the log's answer to a ruling.

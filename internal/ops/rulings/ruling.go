@@ -19,6 +19,10 @@ type Ruling struct {
 
 	// Response and Status are what the operator has typed in place of the service's response.
 	Response, Status string
+
+	// TakesResolving is the operator's consent to decide holds that may resolve automatically along
+	// with others. It isn't recorded. See [Resolving].
+	TakesResolving bool
 }
 
 // AnyVerdict selects the requests for a form on which the operator has yet to choose the verdict.

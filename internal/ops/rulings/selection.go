@@ -22,6 +22,9 @@ type Selection struct {
 	// IsBulk reports that the operator hasn't looked at one hold, but decides many. See [Batch.Leaves].
 	IsBulk bool
 
+	// NamesSeveral reports that the operator has named or ticked more than one request. See [Resolving].
+	NamesSeveral bool
+
 	Risks map[explain.Risk]int // number of requests, by what could go wrong with them
 	Mix   explain.Mix          // the failures of the requests on which it lands
 	Later explain.Later        // what waits behind those
@@ -118,8 +121,8 @@ func (s *Selection) Add(t *jobs.Timeline, points ...Point) (answers []Answer) {
 	return answers
 }
 
-// judge applies the rule. It also keeps the ruling from closing a contradiction, or undoing a stop,
-// that the operator didn't ask for.
+// judge applies the rule. It also keeps the ruling from closing a contradiction, undoing a stop, or
+// deciding a hold that may resolve automatically, if the operator didn't ask for that.
 func (s *Selection) judge(t *jobs.Timeline, p Point) Answer {
 	// A hold that has become a contradiction since is for the rule, which says that it has changed.
 	if a := t.Job.Action(p.Action); t.Err == nil && a != nil && a.Contradiction != nil && s.leaves(t.UpTo(p.Events).Action(p.Action)) {
@@ -133,6 +136,12 @@ func (s *Selection) judge(t *jobs.Timeline, p Point) Answer {
 	if s.keepsStops && answer.Result == Lands {
 		if stop := t.Action(p.Action).StoppedBy(); stop != nil {
 			return Answer{Result: WasStopped, Decision: stop}
+		}
+	}
+	if s.NamesSeveral && (answer.Result == Lands || answer.Result == Busy) {
+		then := jobs.Listed{Timeline: t.UpTo(p.Events)}
+		if a := then.Action(p.Action); a != nil && s.spares(then, a) {
+			return spared(a)
 		}
 	}
 	return answer
@@ -222,6 +231,7 @@ func (b Batch) SelectMarks(ctx context.Context, log store.WorkerStore, r Ruling,
 	}
 
 	s := b.newSelection(r)
+	s.NamesSeveral = len(marks) > 1
 	for _, t := range timelines {
 		var points []Point
 		for _, mark := range byJob[t.ID] {

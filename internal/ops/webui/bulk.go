@@ -37,9 +37,11 @@ func (srv *server) applyToList(w http.ResponseWriter, r *http.Request, f form) e
 	if f.uncounted && f.Scope == scopeAll && f.Decision != explain.CheckNow {
 		f.invalid("scope", "The requests are now counted. Check them below, then save again.")
 	}
-	f.validateScope()
-	if f.Error != "" && f.Scope == scopeAll {
-		return srv.list(w, r, f)
+	if f.Scope == scopeAll {
+		f.validateScope()
+		if f.Error != "" {
+			return srv.list(w, r, f)
+		}
 	}
 
 	q, o, err := srv.query(r, listParameters)

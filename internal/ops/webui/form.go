@@ -31,6 +31,7 @@ type form struct {
 	Job                      string   // on the page of a job; may be an action ID
 	Scope, Count             string   // on a list
 	Holds                    []string // the hold of a job's page, or the marks of the selected rows
+	TakesResolving           bool     // on a list; see [rulings.Ruling.TakesResolving]
 	by                       string   // the operator
 
 	// What the page showed to the operator.
@@ -63,6 +64,7 @@ func formOf(r *http.Request, user string) form {
 		Holds: r.Form["hold"], seen: text("seen"), warned: strings.Join(r.Form["warned"], " "), mix: text("mix"),
 		later: text("later"), uncounted: text("uncounted") != "", by: user,
 	}
+	f.TakesResolving = text("anyway") == "yes"
 	f.Response = text("response")
 	f.ResponseStatus = text("status")
 	f.shown, _ = strconv.Atoi(text("shown")) // zero matches no list
@@ -99,6 +101,7 @@ func (f form) ruling() rulings.Ruling {
 
 func (f form) cleanRuling() (rulings.Ruling, *rulings.InputError) {
 	r := rulings.Ruling{Verdict: f.Decision, By: f.by, Why: f.Why, Reference: f.Reference, Response: f.Response, Status: f.ResponseStatus}
+	r.TakesResolving = f.TakesResolving
 	if strings.HasPrefix(f.Decision, cancelPrefix) && f.Scope == "" {
 		r.Verdict = jobs.Cancel
 	}
@@ -127,7 +130,7 @@ func (f form) isStale(t *jobs.Timeline) bool {
 // hasSelected reports whether the operator has ticked a row, perhaps before its hold was renewed.
 // A request that was sent again stays ticked after a rejection, because the next step is to cancel it.
 func (f form) hasSelected(a *jobs.Action) bool {
-	isRenewed := f.Scope != scopeAll && f.selection != nil && (f.selection.Lands(a.ID) || slices.Contains(f.selection.Resent(), a.ID))
+	isRenewed := f.Scope != scopeAll && f.selection != nil && (f.selection.Lands(a.ID) || slices.Contains(f.selection.Resent(), a.ID) || slices.Contains(f.selection.Spared(), a.ID))
 	return isRenewed || slices.Contains(f.Holds, a.Mark())
 }
 
@@ -185,9 +188,21 @@ func (f *form) noteAnswer(answer rulings.Answer, err error) {
 // expected returns the number of requests that the operator intends to act on.
 func (f form) expected() int {
 	if f.Scope == scopeAll {
-		return f.shown - f.resolving.LeftBy(f.Decision)
+		return f.shown - f.spared()
 	}
-	return len(f.Holds)
+	return len(f.Holds) - f.spared()
+}
+
+// spared returns how many of the chosen requests are left, because they may resolve automatically.
+// For ticked rows, that is known only once they have been read.
+func (f form) spared() int {
+	switch {
+	case f.Scope == scopeAll:
+		return f.resolving.LeftBy(f.ruling())
+	case f.selection != nil:
+		return len(f.selection.Spared())
+	}
+	return 0
 }
 
 // isUnderWay reports whether a list's form comes back with an error, and still refers to the requests
@@ -201,10 +216,12 @@ func (f form) isUnderWay() bool {
 func (f *form) validateScope() {
 	typed, _ := strconv.Atoi(strings.Join(strings.FieldsFunc(f.Count, func(r rune) bool { return r == ',' || unicode.IsSpace(r) }), ""))
 	switch {
-	case f.expected() == 0 && f.Scope == scopeAll && f.shown > 0:
-		f.invalid("scope", "All of these requests may resolve automatically. To decide them anyway, select them, or set “Waiting for” to “A worker or a call”.")
+	case f.expected() == 0 && f.spared() > 0:
+		f.invalid("scope", "All of these requests may resolve automatically. To decide them anyway, tick “Also decide those that may resolve automatically”.")
 	case f.expected() == 0:
 		f.invalid("scope", "Select at least one request, or choose all.")
+	case typed != f.expected() && f.spared() > 0:
+		f.invalid("count", "This decision applies to "+display.Requests(f.expected())+". It leaves "+display.Number(f.spared())+" that may resolve automatically. Type "+display.Number(f.expected())+" to confirm.")
 	case typed != f.expected() && f.Decision != explain.CheckNow:
 		f.invalid("count", "This decision applies to "+display.Requests(f.expected())+". Type that number to confirm.")
 	}
@@ -213,6 +230,10 @@ func (f *form) validateScope() {
 // checkSelection reports whether to apply a list's decision. If not, the form says why.
 func (f *form) checkSelection(ctx context.Context, log store.WorkerStore, s *rulings.Selection) bool {
 	f.selection = s
+	if f.Scope != scopeAll {
+		f.validateScope()
+	}
+
 	counted := s.Impossible + s.WasStopped // The form has counted those too.
 	if f.Scope != scopeAll {
 		counted += s.Contradictory
@@ -272,6 +293,7 @@ func (f *form) refuseOutdated(unchanged int, news string) {
 	f.outdated = true
 	f.Decision = ""
 	f.Count = ""
+	f.TakesResolving = false
 	if f.Scope == scopeAll {
 		f.Scope = ""
 		f.selection = nil

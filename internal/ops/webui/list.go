@@ -105,7 +105,8 @@ type listView struct {
 	InDoubt  bool   // a row on this page may have reached its service
 	Question string // that Choices answer
 
-	leavesRows bool // the form doesn't apply to a contradiction on this page
+	hasResolvingRows bool // a hold on this page may resolve automatically
+	leavesRows       bool // the form doesn't apply to a contradiction on this page
 
 	Batch     *rulings.Selection // the dry run for the whole list; nil if there is none
 	Uncounted bool               // the form needs one before it can apply to the whole list
@@ -194,6 +195,7 @@ func (v *listView) offerChoices(listed []table.Row, rows []row) {
 		}
 
 		sample = c
+		v.hasResolvingRows = v.hasResolvingRows || rulings.IsResolving(a)
 		v.InDoubt = v.InDoubt || c.MayHaveArrived
 		v.CanCheck = v.CanCheck || c.Allows(explain.CheckNow)
 		risks[history.Confirm] = append(risks[history.Confirm], c.Risks(history.Confirm)...)
@@ -245,7 +247,14 @@ func (v *listView) Reasons() []option {
 }
 
 // AppliesTo returns the number of requests to which a decision for the whole list applies.
-func (v *listView) AppliesTo(verdict string) int { return v.Shown - v.Resolving.LeftBy(verdict) }
+func (v *listView) AppliesTo(verdict string) int {
+	return v.Shown - v.Resolving.LeftBy(rulings.Ruling{Verdict: verdict})
+}
+
+// HasResolving reports whether the form can apply to holds that may resolve automatically.
+func (v *listView) HasResolving() bool {
+	return v.Resolving.Holds > 0 || v.hasResolvingRows || v.Form.spared() > 0
+}
 
 // LaterShown returns the later requests of which the form warns, for [jobs.Names.AreIn].
 func (v *listView) LaterShown() string {

@@ -105,6 +105,7 @@ func TestResendWhileListIsOpen(t *testing.T) {
 	d.enqueue(2, "pay")
 	d.work(2)
 	d.fillList("?auto=true", "confirm", 2)
+	do(t, d.ctx, chromedp.Click(chromedp.CSS("[name=anyway]")))
 	d.isDown.Store(false)
 	require.Eventually(t, func() bool { d.work(1); return d.sends.Load() == 3 }, patience, 50*time.Millisecond)
 

@@ -64,10 +64,10 @@ if (all) {
   all.closest("label").hidden = false;
   all.addEventListener("change", () => boxes.forEach((box) => { box.checked = all.checked; }));
   document.addEventListener("change", (event) => {
-    // Changing a checkbox switches the scope to the selection, so that a decision can't apply to
-    // a request that the operator has just unchecked.
+    // Changing which rows are ticked switches the scope to the selection, so that a decision can't
+    // apply to a request that the operator has just unchecked.
     const scope = document.querySelector("[name=scope][value=selected]");
-    if (scope && event.target.type === "checkbox") scope.checked = true;
+    if (scope && (event.target === all || boxes.includes(event.target))) scope.checked = true;
     count();
   });
   whenShown(count);
