@@ -43,6 +43,7 @@ func TestRejectAfterRetryUnderKey(t *testing.T) {
 		approved := "reject --job by-filter --auto" + goAhead(o.say(exitOK, "reject --job by-filter --auto"))
 		onPage := fill(console.get("/job?id=on-page"), "reject", "")
 		inList := fill(console.get("/list?job=in-list&auto=true"), "reject", "all")
+		inList.Set("anyway", "yes")
 		ticked := fill(console.get("/list?job=ticked"), "reject", "selected")
 		confirmed := fill(console.get("/job?id=confirmed"), "confirm", "")
 

@@ -66,7 +66,7 @@ func TestDryRunOnBusyLog(t *testing.T) {
 		hangs = false
 		defer time.Sleep(time.Minute)
 
-		reject := rulings.Ruling{Verdict: history.Reject, By: "ada"}
+		reject := rulings.Ruling{Verdict: history.Reject, By: "ada", TakesResolving: true}
 		dryRun, err := b.DryRun(ctx, lateLog{log, "late", time.Now().Add(500 * time.Millisecond)}, reject)
 		require.NoError(t, err)
 		require.Equal(t, 3, dryRun.Ready())

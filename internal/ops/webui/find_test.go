@@ -31,7 +31,7 @@ func TestFindDecisions(t *testing.T) {
 		ask(t, d, "/decide", formOf(page, "decision", "reject", "why", "not in the book"))
 		for _, auto := range []string{"false", "true"} {
 			_, page = ask(t, d, "/list?order=amount&auto="+auto, nil)
-			_, page = ask(t, d, "/decide", formOf(page, "scope", "all", "decision", "confirm"))
+			_, page = ask(t, d, "/decide", formOf(page, "scope", "all", "decision", "confirm", "anyway", "yes"))
 			if strings.Contains(page, "save again") {
 				ask(t, d, "/decide", formOf(page, "scope", "all", "decision", "confirm"))
 			}

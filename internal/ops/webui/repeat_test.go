@@ -522,7 +522,7 @@ func TestDecideListDuringOutage(t *testing.T) {
 			b.work("j")
 			require.Equal(t, 2, b.payments)
 
-			_, page = b.ask("/decide", formOf(page, "scope", "all", "decision", c.decision))
+			_, page = b.ask("/decide", formOf(page, "scope", "all", "decision", c.decision, "anyway", "yes"))
 			require.Contains(t, page, c.want, c.target)
 		})
 	}
@@ -543,9 +543,9 @@ func TestDecideListAfterNewDoubt(t *testing.T) {
 		}
 		require.Equal(t, 3, b.payments)
 
-		_, page = b.ask("/decide", formOf(page, "scope", "all", "decision", "confirm"))
+		_, page = b.ask("/decide", formOf(page, "scope", "all", "decision", "confirm", "anyway", "yes"))
 		require.Contains(t, page, "0 are unchanged")
-		_, page = b.ask("/decide", formOf(page, "scope", "all", "decision", "confirm"))
+		_, page = b.ask("/decide", formOf(page, "scope", "all", "decision", "confirm", "anyway", "yes"))
 		require.Contains(t, page, "1 decision saved</h1>")
 	})
 }
