@@ -36,7 +36,7 @@ func (f *filter) register(cmd *cobra.Command) {
 	flags.Var(&once{text: &f.target}, "target", targetUsage)
 	flags.Var(&once{text: &f.reason}, "reason", "only requests that are held for this reason")
 	flags.Var(&once{text: &f.failure}, "failure", "only holds whose requests failed in this way, as shown by list: a status such as 503, or a word such as timeout")
-	flags.BoolFunc("auto", "only holds that may resolve automatically, or with --auto=false, only those that need a decision", f.setAuto)
+	flags.BoolFunc("auto", "only holds that may resolve automatically, or with --auto=false, only those that need a decision; with names, --auto also decides such holds", f.setAuto)
 	flags.Var(&once{text: &f.job}, "job", jobUsage)
 	flags.Var(&once{text: &f.action}, "action", actionUsage)
 	flags.Var(&f.since, "since", sinceUsage)
