@@ -49,7 +49,7 @@ func TestHideKeepsReferences(t *testing.T) {
 	require.NoError(t, holds.Duplicate(ctx, f.Store, "twice"))
 
 	require.Contains(t, f.run(ctx, exitOK, "trace twice --hide"), `both "po_1" and "po_2" have succeeded`)
-	require.Contains(t, f.run(ctx, exitOK, "help"), "references are still shown")
+	require.Contains(t, f.run(ctx, exitOK, "help"), "a contract's Where, and references are still shown")
 }
 
 // "It happened" is true of a payment that was made twice, but must not close its hold.

@@ -179,7 +179,7 @@ files work as they do with psql.
 	root.SetOut(t.stdout)
 	root.SetErr(t.stderr)
 	t.log.register(root.PersistentFlags())
-	root.PersistentFlags().BoolVar(&t.hide, "hide", false, "hide bodies, job results and services' error messages; paths, headers, failures, references and the hint from a contract's Where are still shown")
+	root.PersistentFlags().BoolVar(&t.hide, "hide", false, "hide bodies, job results and services' error messages; paths, headers, failures, the hint from a contract's Where, and references are still shown")
 
 	for _, group := range []struct {
 		title    string

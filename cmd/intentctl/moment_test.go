@@ -63,7 +63,7 @@ func TestMistakesInSelection(t *testing.T) {
 			"--since 2000-01-01 02:00":        "give the time in UTC",
 			"--since 01/01/2000":              "2026-12-28 14:05",
 			"--since 14:05":                   "2026-12-28 14:05",
-			"--since= --target mail":          "2026-12-28 14:05",
+			"--since= --target mail":          "the value is empty",
 			"--since 1h --older 2h":           "swap them",
 			"--older 0s":                      "more than zero",
 			"--action mail --until 2000-01-1": "--older|unknown flag",
