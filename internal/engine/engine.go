@@ -13,29 +13,31 @@
 // State lives at three levels. The [Engine] (e) is shared by all calls, a journal (j) is one call's
 // view of one job, and a resolver (s) is that call's work on one action.
 //
-// To follow a call, read these files in order:
+// Only a Worker needs the files worker_*.go, and only package recovery needs recovery_*.go. Both use
+// the others. To follow a Worker's call, read these in order:
 //
-//   - do.go records the request of an action.
-//   - resolver.go is the loop that takes an open action to its outcome. Do, the requests of an SDK,
-//     recovery and takeovers all run it.
-//   - send.go sends one request: permit, Target.Ready (ready.go), credentials, claim, final check,
-//     send.
-//   - wait.go decides how long to wait between attempts, and when to leave the rest to a later
+//   - worker_do.go records the request of an action. Run enters from worker_run.go instead.
+//   - worker_loop.go takes an open action to its outcome.
+//   - worker_send.go sends one request: permit, Target.Ready (ready.go), credentials, claim and final
+//     check (grant.go), send.
+//   - worker_wait.go decides how long to wait between attempts, and when to leave the rest to a later
 //     call.
-//   - pausecheck.go and paused.go keep it from sending while its target is paused.
-//   - record.go turns a decision into events.
-//   - journal.go reads the events of one job, and append.go appends to them.
 //
-// A worker's recovery enters the resolver from recover.go. For package recovery, plan.go, apply.go
-// and claim.go take the same steps one at a time, and retrywait.go spaces out its retries.
-// operator.go and report.go record what operators and webhooks say, and program.go runs the steps
-// of a Worker.Job. docs/contributing/design.md walks through a call and a recovery.
+// Package recovery takes the same steps one at a time:
+//
+//   - recovery_record.go records a new action, and claims it.
+//   - recovery_plan.go decides about an open one, and recovery_apply.go records that decision.
+//   - recovery_claim.go sends the request.
+//
+// For both, pausecheck.go and paused.go keep a request from being sent while its target is paused,
+// and events.go turns a decision into events. journal.go reads the events of one job, and append.go
+// appends to them. operator.go and report.go record what operators and webhooks say.
+// docs/contributing/design.md walks through a call and a recovery.
 package engine
 
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"sync/atomic"
@@ -152,28 +154,3 @@ func (e *Engine) Busy(job string) bool { return e.locks.Held(job) }
 
 // Running reports whether the function of a Worker.Job is running for the job in this process.
 func (e *Engine) Running(job string) bool { return e.locks.Held(runLock(job)) }
-
-// Release releases the claims that calls couldn't release themselves, because the log was
-// unavailable. Otherwise other workers would leave those jobs alone for as long as this worker
-// runs. It also does what those calls left undone of [journal.postponeDeletion]. Release stops at
-// the first transient error, and the next call continues from there.
-func (e *Engine) Release(ctx context.Context) {
-	for range len(e.unreleased) {
-		j := <-e.unreleased
-		if e.Busy(j.job) || e.Running(j.job) {
-			j.queueRelease()
-			continue
-		}
-
-		// Only a read that begins after the longest delay shows whether a delayed claim was stored.
-		mayStillBeStored := time.Since(j.failures.last) < store.MaxAppendDelay
-		j.forget()
-		err := errors.Join(j.postponeDeletion(ctx), j.release(ctx, history.Claim{}))
-		if isTransient(err) || mayStillBeStored {
-			j.queueRelease()
-		}
-		if isTransient(err) {
-			return
-		}
-	}
-}

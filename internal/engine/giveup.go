@@ -101,3 +101,14 @@ func HowToEnd(a *history.Action) string {
 	}
 	return "try again once its outcome is recorded"
 }
+
+func completedEvent(end history.End) event {
+	ev := event{typ: store.Completed}
+	if end != (history.End{}) {
+		ev.detail = encode(end)
+	}
+	if result, _ := end.Bytes(); len(result) > 0 {
+		ev.digest = intent.Digest(result)
+	}
+	return ev
+}

@@ -129,3 +129,7 @@ func (s *jobLocks) Held(name string) bool {
 	defer s.mu.Unlock()
 	return s.held[name] != nil
 }
+
+// runLock returns the name of the lock that a run holds from Begin to End. It differs from the
+// job's own lock, which is held for one step at a time, and it isn't a valid job ID.
+func runLock(job string) string { return "code of " + job }

@@ -267,37 +267,3 @@ func (j *journal) claimant() string {
 	}
 	return "worker " + j.state.Claim.Worker
 }
-
-// release replaces the call's claim with one that names no worker, so that others can take the job.
-// It does nothing if the call's claim isn't blocking anyone.
-func (j *journal) release(ctx context.Context, claim history.Claim) error {
-	return j.update(ctx, func() error {
-		if !j.madeClaim() || j.state.Idle() {
-			return nil
-		}
-		return j.append(ctx, claim)
-	})
-}
-
-// mayHaveClaim reports whether a claim of this call may be blocking other workers, now or once a
-// delayed append is stored.
-func (j *journal) mayHaveClaim() bool {
-	isUnsure := j.state == nil || j.hasStrayAppend
-	return j.appended && (isUnsure || (j.madeClaim() && !j.state.Idle()))
-}
-
-// close ends the call. If its claim may still be in force, close queues the job for
-// [Engine.Release].
-func (j *journal) close() {
-	if j.mayHaveClaim() {
-		j.forget()
-		j.queueRelease()
-	}
-}
-
-func (j *journal) queueRelease() {
-	select {
-	case j.engine.unreleased <- j:
-	default:
-	}
-}

@@ -110,3 +110,6 @@ func (e *Engine) CallStore(ctx context.Context, call func(context.Context) error
 	}
 	return err
 }
+
+// ErrGoexit reports that user code ended the goroutine with runtime.Goexit, as t.FailNow does.
+var ErrGoexit = errors.New("call ended without a result; a callback may have called runtime.Goexit, as t.FailNow does")

@@ -72,41 +72,6 @@ func (s *Service) callReady(ctx context.Context, timeout time.Duration) error {
 	return fmt.Errorf("no answer within %v", timeout.Round(time.Millisecond))
 }
 
-// readiness is the result of a check before a claim. The zero value is out of date.
-type readiness struct {
-	notSent *decide.Result
-	took    time.Duration
-	at      time.Time
-}
-
-// checkBeforeClaim checks the target of a request that [Engine.Record] has appended, unless a pause
-// keeps that from being sent anyway.
-func (s *resolver) checkBeforeClaim(ctx context.Context) {
-	if s.svc.Ready == nil {
-		return
-	}
-	if pause, err := s.journal.pauseOf(ctx, s.req.Target); pause != nil || err != nil {
-		return // The claim finds that too.
-	}
-
-	begun := time.Now()
-	notSent := s.svc.checkReady(ctx)
-	s.readiness = readiness{notSent, elapsed(begun), time.Now()}
-}
-
-// checkClaimsTarget is like [Service.checkReady], but uses the result of a check that has just ended,
-// unless that has taken more than its half of the time until ctx ends.
-func (s *resolver) checkClaimsTarget(ctx context.Context) (notSent *decide.Result) {
-	const lifetime = time.Second
-
-	last := s.readiness
-	deadline, hasDeadline := ctx.Deadline()
-	if elapsed(last.at) <= lifetime && (!hasDeadline || last.took <= time.Until(deadline)) {
-		return last.notSent
-	}
-	return s.svc.checkReady(ctx)
-}
-
 // isNotReady reports whether a result is that of a check that has failed. r may be nil.
 func isNotReady(r *decide.Result) bool { return r != nil && ready.IsFailure(r.Reason, r.Message()) }
 

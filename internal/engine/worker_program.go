@@ -140,10 +140,6 @@ func (p *Program) appendClaim(ctx context.Context, events ...event) error {
 	return j.appendUnclaimed(context.WithoutCancel(ctx), history.Claim{Program: true}, events...)
 }
 
-// runLock returns the name of the lock that a run holds from Begin to End. It differs from the
-// job's own lock, which is held for one step at a time, and it isn't a valid job ID.
-func runLock(job string) string { return "code of " + job }
-
 // lockJob waits until no other call in this process is processing the job, and locks it.
 func (p *Program) lockJob(ctx context.Context) (_ context.Context, unlock func(), err error) {
 	ctx, unlock, err = p.j.engine.locks.Lock(ctx, p.j.job)
@@ -293,9 +289,6 @@ func lockAndTransact[T any](ctx context.Context, p *Program, try func(context.Co
 	}
 }
 
-// ErrGoexit reports that user code ended the goroutine with runtime.Goexit, as t.FailNow does.
-var ErrGoexit = errors.New("call ended without a result; a callback may have called runtime.Goexit, as t.FailNow does")
-
 // appendIfUnblocked appends an event for the run. If the job is blocked, it tries to unblock it
 // instead, and returns errStartOver if that made progress, or an [OpenError] if it didn't.
 func (p *Program) appendIfUnblocked(ctx context.Context, ev event) error {
@@ -398,17 +391,6 @@ func (p *Program) Finish(ctx context.Context, end history.End) (Ending, error) {
 		}
 		return endingOf(p.j.state), nil
 	})
-}
-
-func completedEvent(end history.End) event {
-	ev := event{typ: store.Completed}
-	if end != (history.End{}) {
-		ev.detail = encode(end)
-	}
-	if result, _ := end.Bytes(); len(result) > 0 {
-		ev.digest = intent.Digest(result)
-	}
-	return ev
 }
 
 // Open returns the open or disputed action that blocks the job, according to the last state that

@@ -93,10 +93,3 @@ func (l *Lookups) note(target string, reason receipt.Reason, isUnanswered bool) 
 		delete(l.unanswered, target)
 	}
 }
-
-// isTimeout reports whether err comes from a time limit of the lookup's own, such as that of its
-// client.
-func isTimeout(err error) bool {
-	var cause interface{ Timeout() bool }
-	return errors.As(err, &cause) && cause.Timeout()
-}

@@ -8,17 +8,12 @@ import (
 	"strings"
 	"time"
 
-	"github.com/intentlog/intentlog"
-	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/backoff"
 	"github.com/intentlog/intentlog/internal/decide"
-	"github.com/intentlog/intentlog/internal/history"
-	"github.com/intentlog/intentlog/internal/ids"
 	"github.com/intentlog/intentlog/store"
 )
 
-// This file contains the two ways in which package recovery gets a [Claim]: by applying a [Plan],
-// and by recording a new action.
+// This file records the decision of a [Plan], and gets the [Claim] for its request.
 
 // Apply records the decision, provided that the job hasn't changed since the plan was made. It
 // decides again first, because time has passed. If a request is to be sent, Apply returns the claim
@@ -181,71 +176,4 @@ func (s *resolver) recordPlanned(ctx context.Context, planned decide.Verb, head 
 // changedSince reports whether another call has appended to the job since it ended at head.
 func (s *resolver) changedSince(head store.Head) bool {
 	return s.journal.state.Head != head && !s.journal.madeClaim()
-}
-
-// Record records a new action, and returns the claim for its first request. If another call has
-// already recorded the action, Record returns its outcome instead. An error is the one that Do
-// would return: the outcome of an action that has expired, for example, or that of an earlier
-// action which is still open.
-func (e *Engine) Record(ctx context.Context, in intent.Intent, svc *Service) (_ *Claim, before *Outcome, err error) {
-	in.Action = strings.Clone(in.Action) // The events keep it. See [Engine.newJournal].
-	job, name := ids.Split(in.Action)
-	if err := checkNames(job, name); err != nil {
-		if !strings.Contains(in.Action, "/") { // WithAction always adds a slash, so it wasn't called.
-			err = fmt.Errorf("%w: name the action with Intent.WithAction", err)
-		}
-		return nil, nil, decide.Mark(err, intentlog.ErrNoEffect)
-	}
-	want := &Request{Request: history.Request{Intent: in}}
-	request, invalid := e.requestEvent(ctx, svc, want)
-
-	// Assume that the job is new. If it isn't, the append fails, and update reads the job.
-	j := e.newJournal(job)
-	j.lease = svc.leaseFor(decide.Facts{Action: &history.Action{}, Terms: want.Terms, Expires: in.Expires, Now: time.Now()})
-	if !needsRead(want, invalid) {
-		j.assume(&history.Job{ID: job}, clock{})
-	}
-	err = j.update(ctx, func() error {
-		switch a, open := j.state.Action(in.Action), j.state.Open(); {
-		case j.madeClaim(): // An unacknowledged append was stored after all.
-			return nil
-		case a != nil:
-			before = new(j.withPause(ctx, a))
-			return svc.checkRepeated(ctx, a, want)
-		case invalid != nil:
-			return decide.Mark(invalid, intentlog.ErrNoEffect)
-		case j.state.Finished:
-			return newActionError(in.Action, j.state.End)
-		case !j.free():
-			return j.blocked(in.Action).Err()
-		case j.state.Blocker() != nil:
-			return Recorded(j.state, j.state.Blocker()).blocking(in.Action).Err()
-		case open != nil:
-			return j.withPause(ctx, open).blocking(in.Action).Err()
-		}
-
-		if err := svc.checkKeyUnused(j.state, want.Request); err != nil {
-			return decide.Mark(invalidError(in.Action, err), intentlog.ErrNoEffect)
-		}
-
-		// A crash during Ready must neither lose the request nor leave it in doubt, so the check comes
-		// between the request and its claim.
-		return actionError(in.Action, j.appendRequest(ctx, ctx, in.Target, request, svc.Ready == nil))
-	})
-	if err != nil || before != nil {
-		return nil, before, err
-	}
-
-	// Continue as if a plan had said Send. There is no earlier head to compare with, so the zero
-	// Head makes the plan apply only for as long as this call has the claim.
-	s := j.resolverOf(j.state.Action(in.Action))
-	s.svc = svc
-	s.isRecording = true
-	s.checkBeforeClaim(ctx)
-
-	claim, err := s.applySend(ctx, store.Head{}, maxStoreCall)
-	if errors.Is(err, errOutdated) && j.state != nil { // Recovery or an operator has taken the request.
-		return nil, new(j.withPause(ctx, j.state.Action(in.Action))), nil
-	}
-	return claim, nil, err
 }

@@ -10,7 +10,6 @@ import (
 	"github.com/intentlog/intentlog/internal/httpcall"
 	"github.com/intentlog/intentlog/internal/limit"
 	"github.com/intentlog/intentlog/receipt"
-	"github.com/intentlog/intentlog/store"
 )
 
 // send sends the action's request once. It is the only way in which a worker sends one.
@@ -128,14 +127,6 @@ func (s *resolver) outgoing(a *history.Action) httpcall.Outgoing {
 		Client: s.client, Location: s.attempts.redirect, Redirects: s.attempts.redirects, BeginBy: s.beginBy(),
 		AsIs: s.sendsAsIs(a), WithoutKey: a.Wrapped && a.Terms.KeyHeader == "-" && !a.KeyReplaced,
 	}
-}
-
-// beginBy returns when the intent expires by the local clock, or the zero time if it never does.
-func (s *resolver) beginBy() time.Time {
-	if s.req.Expires.IsZero() {
-		return time.Time{}
-	}
-	return time.Now().Add(s.req.Expires.Sub(s.journal.clock.latest()))
 }
 
 // acquirePermit waits until the target's limits admit a request. If they don't, it returns why.
@@ -261,67 +252,6 @@ func (s *resolver) addCredentials(ctx context.Context, out httpcall.Outgoing) (_
 	return prepared, notSent, limit.Result{}
 }
 
-// moment is how long the store's confirmation of a claim counts as fresh.
-const moment = 100 * time.Millisecond
-
-// secureClaim makes the store confirm that the call knows the job's whole history. If the call has
-// no unused grant, as before a retry, it does that with the append that grants one. However long
-// the call has waited before, that confirmation is fresh when it sends. heedPause checks for a
-// pause: see pausecheck.go.
-//
-// A nil error doesn't mean that the call may send. The request may no longer be due, or the job may
-// have changed while an acknowledgment was lost, so the caller must check mayBegin and decide
-// again.
-func (s *resolver) secureClaim(ctx context.Context, heedPause func() error) error {
-	var confirmedAt time.Time
-	switch a := s.journal.state.Action(s.action); {
-	case !s.mayBegin(a):
-		if elapsed(s.checkedAt) > moment {
-			if err := heedPause(); err != nil {
-				return err
-			}
-		}
-
-		next := decide.Next(s.facts(a))
-		if next.Verb != decide.Send {
-			return nil
-		}
-		if err := s.appendClaim(ctx, a, next); err != nil {
-			return err
-		}
-		confirmedAt = s.journal.appendedAt
-
-	case s.steps == 0:
-		// The append that recorded a new action is such a confirmation, so a call without trouble
-		// needs no further round trip.
-		confirmedAt = s.journal.appendedAt
-	}
-	return s.checkAfterClaim(confirmedAt, heedPause, func() error { return s.journal.verify(ctx) })
-}
-
-// appendClaim appends the events that give this call a grant for one request. Usually that is a new
-// claim. For a held action it is the resolution of the hold, preceded by a claim if the call lacks
-// one.
-func (s *resolver) appendClaim(ctx context.Context, a *history.Action, next decide.Step) error {
-	claim := s.journal.workerClaim()
-	claim.Absent = next.ProvenAbsent
-	if a.NeedsTerms {
-		claim.Terms = &s.req.Terms
-	}
-	if a.Status != history.Held {
-		return s.journal.append(ctx, claim)
-	}
-
-	resolution := history.Resolution{Decision: history.Retry, By: history.ByLookup, Reason: next.Message, Hold: a.HoldID}
-	return s.journal.append(ctx, claim, eventAbout(a, store.HoldResolved, resolution))
-}
-
-// mayBegin reports whether the log lets this call begin a request: it holds the job's claim and an
-// unused grant, and the action's terms are recorded.
-func (s *resolver) mayBegin(a *history.Action) bool {
-	return s.journal.hasClaim() && s.journal.hasUnusedGrant(a) && !a.NeedsTerms
-}
-
 // transmit hands the request to the service, and notes the result. That is nil if a pause has begun
 // while the request was waiting for a connection.
 func (s *resolver) transmit(ctx context.Context, a *history.Action, prepared *httpcall.Prepared) *decide.Result {
@@ -353,17 +283,6 @@ func (s *resolver) transmit(ctx context.Context, a *history.Action, prepared *ht
 	return result
 }
 
-// noteResponse keeps the result of a request for the next decision. It marks the request's grant as
-// used, unless the result proves that the service didn't process the request.
-func (s *resolver) noteResponse(grant int32, result *decide.Result) {
-	s.response = result
-	if result.Proof != decide.Unprocessed {
-		s.journal.usedGrant = grant
-		s.keyReplaced = s.keyReplaced || result.KeyReplaced
-		s.lookup = nil // It was made before this request.
-	}
-}
-
 // feedbackOf returns what the result of a request says about the health of the service.
 func (s *resolver) feedbackOf(a *history.Action, result *decide.Result) limit.Result {
 	status := result.Response.StatusCode
@@ -390,11 +309,6 @@ func (s *resolver) feedbackOf(a *history.Action, result *decide.Result) limit.Re
 	default:
 		return limit.Result{Answered: true}
 	}
-}
-
-// isRefusal reports whether the service has refused a request in a way that proves nothing.
-func isRefusal(result *decide.Result) bool {
-	return result.Proof == decide.Unknown && (result.Reason == receipt.ReasonUnclearRefusal || result.Reason == receipt.ReasonForbidden)
 }
 
 // refusesCredentials reports whether a request was not processed because of its credentials, as

@@ -17,7 +17,7 @@ import (
 )
 
 // This file serves recovery.Recover: it decides, and records nothing.
-// apply.go records the decision, and claim.go sends the request.
+// recovery_apply.go records the decision, and recovery_claim.go sends the request.
 
 // Plan is a decision about one action that hasn't been applied yet.
 type Plan struct {
