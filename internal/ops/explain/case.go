@@ -6,7 +6,6 @@
 package explain
 
 import (
-	"slices"
 	"strings"
 	"time"
 
@@ -14,7 +13,6 @@ import (
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/ops/display"
 	"github.com/intentlog/intentlog/internal/ops/jobs"
-	"github.com/intentlog/intentlog/internal/ops/payload"
 	"github.com/intentlog/intentlog/receipt"
 )
 
@@ -110,39 +108,6 @@ func CaseOf(a *jobs.Action, hide bool) *Case {
 	return c
 }
 
-// describeContradiction describes a hold for evidence that contradicts the log.
-func (c *Case) describeContradiction(a *jobs.Action) {
-	t := a.Timeline
-	c.ID = a.HoldID
-	c.Reason = a.Contradiction.Reason
-	c.Since = time.UnixMilli(a.HeldMS)
-	c.Title, c.Next = DescribeHold(c.Reason, a.Target(), false)
-	c.Known = []string{display.Clock(c.Since, t.Now) + ": It was put on hold." + detail(a.Contradiction.Message)}
-	if a.Contradiction.Unjudged != "" {
-		c.Known = append(c.Known, c.Service+" has reported an object. The request is erased, so the program couldn't tell whether that object has succeeded.")
-	}
-	if reference := a.Contradiction.Reference; reference != "" {
-		c.Clues.Fields = slices.Insert(c.Clues.Fields, 0, payload.Field{Name: "ID at " + c.Service, Value: display.Line(reference, 100)})
-	}
-
-	// The program may have acted on the outcome that is now in question, such as by trying another
-	// card.
-	var later []string
-	for _, next := range t.Job.After(a.Action) {
-		later = append(later, display.Line(next.ID, 310)+" ("+strings.ToLower(string(jobs.StateOf(&next)))+")")
-	}
-	if later != nil {
-		c.Known = append(c.Known, "Later requests in this job, which you may need to undo: "+display.Line(strings.Join(later, ", "), 1000)+
-			". Any that haven't been sent will be sent once you decide, so first cancel those that are no longer wanted.")
-	}
-
-	f := a.Facts()
-	c.NoRetry = f.CheckDecision(history.Retry).Error()
-	if err := f.CheckDecision(history.Reject); err != nil {
-		c.NoReject = err.Error()
-	}
-}
-
 // arrival says whether the service may have processed a request.
 func (c *Case) arrival(a *history.Action) string {
 	switch {
@@ -199,55 +164,6 @@ func safeUntil(f decide.Facts) string {
 	return " until " + display.Clock(keyExpires, f.Now)
 }
 
-// describeCheck sets Check to what a worker would do if it checked now and the service had no
-// record of the request.
-func (c *Case) describeCheck(f decide.Facts) {
-	f.HasLookup = true
-	f.Lookup = &decide.Result{Proof: decide.Absent}
-	f.AskedAt = f.Now
-	step := decide.Next(f)
-
-	c.Check = "it stays on hold, unless the program is set up to decide such cases itself."
-	switch {
-	case step.Verb == decide.Reject && !c.MayHaveArrived:
-		c.Check = "The worker will record that it has expired."
-		return
-	case !c.MayHaveArrived && c.isWrapped: // There is nothing to ask, and nothing that a worker may send.
-		c.Check = ""
-		return
-	case !c.MayHaveArrived:
-		c.Check = "A worker will try to send it. " + LoopKeepsSchedule
-		return
-	case step.Verb == decide.Send:
-		c.Check = "it is sent again: " + step.Message + ". " + LoopKeepsSchedule
-	case step.Verb == decide.Reject && c.Stopped:
-		c.Check = "it counts as canceled."
-	case step.Verb == decide.Reject:
-		c.Check = "it expires without an effect."
-	case step.Reason == receipt.ReasonInFlight && c.Stopped:
-		c.Check = "it counts as canceled once the last request can no longer arrive."
-	case c.isWrapped:
-		c.Check = "it stays on hold, because no worker sends it."
-	case step.Reason == receipt.ReasonInFlight:
-		c.Check = "it is sent again once the last request can no longer arrive."
-		if !f.Expires.IsZero() {
-			c.Check = "it waits until the last request can no longer arrive, and is then sent again unless it has expired."
-		}
-	}
-	c.Check = "The worker asks " + c.Service + " about the request, if it can, and records any result. Otherwise " + c.Check
-}
-
-// LoopKeepsSchedule qualifies the promise of a check. The log doesn't show whether a Worker is
-// running.
-const LoopKeepsSchedule = "A program that uses package recovery keeps to its schedule instead."
-
-// CheckMayFail qualifies the promise of a check by another process, which doesn't record every
-// lookup that fails.
-const CheckMayFail = "A check that fails may leave no trace, so don't take an unchanged hold for a new result."
-
-// CheckNow can be used in place of a decision. It asks a worker to check the hold now.
-const CheckNow = "check"
-
 // Allows reports whether a decision, or [CheckNow], is possible. c may be nil.
 func (c *Case) Allows(decision string) bool {
 	switch {
@@ -262,10 +178,3 @@ func (c *Case) Allows(decision string) bool {
 	}
 	return true
 }
-
-// CheckElsewhere is the message for an operator who requests a check when [jobs.HasSchedule] is false.
-// It says why that fails, and what to do instead.
-const CheckElsewhere = "On Fluss, a request for a check can't reach another process. " +
-	"Use the console of the process that does the background work (the one that calls Run), " +
-	"or restart that process, which is the only way for intentctl proxy. " +
-	"A recovery loop checks holds on each pass anyway."
