@@ -11,6 +11,7 @@ jobs:
     timeout-minutes: 30
     steps:
       - uses: actions/checkout@v7
+        with: { fetch-depth: 0 } # for the tags of releases
       - uses: actions/setup-go@v7
         with: { go-version: 1.27.x }
       - run: go test -short ./...
@@ -19,6 +20,7 @@ jobs:
     timeout-minutes: 90
     steps:
       - uses: actions/checkout@v7
+        with: { fetch-depth: 0 } # for the tags of releases
       - uses: actions/setup-java@v5
         with: { distribution: temurin, java-version: 25 }
       - uses: actions/setup-python@v6

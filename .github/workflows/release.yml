@@ -1,6 +1,5 @@
 name: release
-# Start this workflow by hand on main. Before you do, add the version's section to CHANGELOG.md,
-# and wait for the ci workflow to pass.
+# Start this workflow by hand on main. Before you do, wait for the ci workflow to pass.
 on:
   workflow_dispatch:
     inputs:
@@ -23,17 +22,16 @@ jobs:
           [ "$GITHUB_REF" = refs/heads/main ] || { echo "run this workflow on main, not on $GITHUB_REF"; exit 1; }
           passed=$(gh run list --workflow ci.yml --commit "$GITHUB_SHA" --status success --json databaseId --jq length)
           [ "$passed" -gt 0 ] || { echo "ci has not passed $GITHUB_SHA"; exit 1; }
-      - name: Take the release notes from CHANGELOG.md
-        run: |
-          awk -v version="${VERSION#v}" '/^## / { here = $2 == version; next } here' CHANGELOG.md > notes.md
-          grep -q '[^[:space:]]' notes.md || { echo "CHANGELOG.md has no section \"## ${VERSION#v}\""; exit 1; }
       # The version in go.mod would be reported for flaws that its later patches have fixed.
       - uses: actions/setup-go@v7
         with: { go-version: stable }
       - name: Check for known vulnerabilities
         run: make vulnerabilities
       - name: Create the release and its tag
-        run: gh release create "$VERSION" --target "$GITHUB_SHA" --title "$VERSION" --notes-file notes.md
+        run: |
+          time=$(TZ=UTC git log -1 --format=%cd --date=format-local:%Y%m%d%H%M%S)
+          steps=$GITHUB_SERVER_URL/$GITHUB_REPOSITORY/blob/$VERSION/CHANGELOG.md
+          gh release create "$VERSION" --target "$GITHUB_SHA" --title "$VERSION" --notes "This build's time is $time. Take the [upgrade steps]($steps) that are newer than your current build."
       # Only now can they require the tag. A nested module needs a tag of its own, with its directory.
       - name: Make the nested modules require this version, and tag them
         run: |

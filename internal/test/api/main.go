@@ -60,7 +60,7 @@ func run(dir, baseline string, write bool) error {
 	before := strings.Split(strings.TrimSpace(string(text)), "\n")
 	changes := missingFrom(now, before, "- ") + missingFrom(before, now, "+ ")
 	if changes != "" {
-		return errors.New("the API has changed. If that is intended, run make generate, and describe it in CHANGELOG.md.\n" + changes)
+		return errors.New("the API has changed. If that is intended, run make generate, and add a step to CHANGELOG.md if users must act.\n" + changes)
 	}
 	return nil
 }

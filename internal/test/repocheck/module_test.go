@@ -188,11 +188,11 @@ func TestModuleFiles(t *testing.T) {
 		require.NotContains(t, string(text), "replace", "%s: put it into a go.work beside the module", name)
 		require.NotContains(t, string(text), "toolchain", name)
 
-		// A version that is no commit must be a release, and each of those is in the changelog.
+		// A version that is no commit must be a release, and each of those has a tag.
 		if tag := requiredTag.FindSubmatch(text); tag != nil {
-			changelog, err := os.ReadFile(filepath.Join(root, "CHANGELOG.md"))
+			tags, err := exec.CommandContext(t.Context(), "git", "-C", root, "tag", "--list", "v"+string(tag[1])).Output()
 			require.NoError(t, err)
-			require.Contains(t, string(changelog), "\n## "+string(tag[1])+"\n", "%s requires an unreleased version: run .ci/pin COMMIT", name)
+			require.NotEmpty(t, tags, "%s requires an unreleased version: run .ci/pin COMMIT", name)
 		}
 	}
 }
