@@ -26,8 +26,8 @@ type Options struct {
 	// Require is the minimum durability that the server must be configured for. By default, a
 	// single server without standbys is accepted. If a reload takes the settings below Require, or
 	// turns off fsync, the next append fails with [store.ErrNotDurableEnough], and so do later
-	// calls until that is undone. Like any outage of the log, this can leave a few unsent requests
-	// for review.
+	// calls until that is undone. Like any outage of the log that lasts over 30 seconds, this can
+	// leave every call that was recording its request for review, although it has sent nothing.
 	Require Durability
 
 	// PgBouncer must be set when connecting through any pooler. The store then avoids prepared
