@@ -244,5 +244,8 @@ type Cancellation struct {
 	// Stop makes Cancel keep a request that may have arrived from being sent again. Cancel still
 	// returns [ErrTooLate], and the action is on hold, as if its intent had expired: a lookup may
 	// confirm or disprove it, and otherwise it needs a review. A [Resend] undoes the stop.
+	//
+	// A request that was claimed before the stop may still go out, if its process freezes or the
+	// log acknowledges the claim late.
 	Stop bool
 }

@@ -12,11 +12,13 @@ import (
 // Pause stops all requests to a target, in every process that uses the log, until [Resume] is called
 // or until passes. A zero until sets no limit. c says who pauses, and why.
 //
-// Pause takes two seconds. Once it has returned nil, a Worker, [Send], [Record] or [Recover] can
-// start a request to the target only if the log already shows that request in flight, and answers
-// its process slowly. Requests that have begun still finish, and nothing can stop one that a program
-// sends itself, for [Claim.Finish], with a claim that it already has. After an error the pause may
-// or may not hold, so call Pause again.
+// Pause takes two seconds. Once it has returned nil, no Worker, [Send], [Record] or [Recover]
+// starts a request to the target. One exception: if the log takes over half a second to answer, a
+// request that it already shows in flight may still go out.
+//
+// Requests that have begun still finish. Pause also can't stop a program from using a claim that it
+// already has, if it sends the request itself and then calls [Claim.Finish]. After an error the
+// pause may or may not hold, so call Pause again.
 //
 // target is a name or its leading parts, in any case: "bank" covers bank and bank/tenant-17, but not
 // banking. A trailing * matches any rest, so "*" covers all targets, including that of intent.New.

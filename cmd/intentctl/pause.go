@@ -29,10 +29,13 @@ func pauseCommand(t *tool) *cobra.Command {
 		Short: "Stop sending to a target, in every process",
 		Long: `Stop sending to a target, in every process that uses the log.
 
-The command takes two seconds. From then until you resume the target or --until has passed, a request
-can start only if the log already shows it in flight, and answers its process slowly. Requests that
-have begun still finish. New ones are recorded, and are sent after the pause unless you cancel them.
-Lookups go on. No worker sends the request of a wrapped client, so queue its message again afterward.
+The command takes two seconds. From then until you resume the target or --until has passed, no
+request starts. One exception: if the log takes over half a second to answer, a request that it
+already shows in flight may still go out.
+
+Requests that have begun still finish. New ones are recorded, and are sent after the pause unless
+you cancel them. Lookups go on. No worker sends the request of a wrapped client, so queue its
+message again afterward.
 
 TARGET is a name or its leading parts, in any case: bank covers bank and bank/acme, but not banking.
 A final * matches any rest, and '*' covers all targets. If the same TARGET is already paused, you join
