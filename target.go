@@ -38,6 +38,11 @@ type Target struct {
 	// never recorded. It must return when the request's context ends. Claim.Do doesn't call it, so
 	// add the credentials to that request yourself. Defaults to no credentials.
 	//
+	// Auth must not choose the account from the caller's context, because a retry or a lookup by
+	// Run doesn't have that context, and could reach another account. Put the account in a header
+	// of the intent, or give each account its own target. Or keep that choice in your own client
+	// and use Worker.Wrap, whose writes are sent only by your calls.
+	//
 	// If Auth changes the idempotency key, or the value of a header in the intent other than
 	// Content-Type, the action is held without being sent. After a 401, a Worker calls Auth again
 	// and retries once.
@@ -68,6 +73,10 @@ type Target struct {
 	// see https://github.com/intentlog/intentlog/blob/main/docs/http-clients.md.
 	// Defaults to http.DefaultTransport, which is read for each request. Claim.Do uses your client
 	// instead.
+	//
+	// Like Auth, Transport must not choose the account from the caller's context, which a retry or
+	// a lookup by Run doesn't have. Put the account in a header of the intent, or leave this field
+	// nil and pass your transport to Worker.Wrap.
 	//
 	// http.DefaultTransport keeps only two idle connections to a host. Once it has discarded one,
 	// that host's requests go through a clone that keeps up to 128, but only for half a second,
