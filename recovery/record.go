@@ -27,7 +27,10 @@ import (
 //
 // It is safe to call Send again with the same intent, as after a redelivery. If the action is
 // already confirmed, Send returns the recorded receipt. For any other recorded action, it sends
-// nothing and returns a [*RecordedError], which unwraps to the outcome. Only [Recover] retries.
+// nothing and returns a [*RecordedError], which unwraps to the outcome.
+//
+// Send never retries, so your program must also call [Run], which looks up the requests that are in
+// doubt and retries them if that is safe. [RunOnce] and [Recover] are for a loop of your own.
 //
 // Send reads all earlier actions of the intent's job, so give each item of a batch a job of its own.
 //
