@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"crypto/hmac"
 	"crypto/sha256"
 	"database/sql"
@@ -12,15 +13,12 @@ import (
 	"net/http"
 
 	"github.com/intentlog/intentlog"
+	"github.com/intentlog/intentlog/receipt"
 )
 
 // webhook records the result that the bank sends for a payout. A webhook may arrive twice, out of
 // order, or before the response to the request, and Report handles all of those. If it never
 // arrives, the worker gets the result from the contract's lookup.
-//
-// With the built-in contracts for Stripe and PayPal, also acknowledge an error that matches
-// receipt.ReasonUnexpectedResponse. The event can't be attributed to this request, so unless a
-// retry or a lookup finds the outcome, the action needs manual review.
 func (s *service) webhook(w http.ResponseWriter, r *http.Request) {
 	ctx := r.Context()
 	tenant := r.PathValue("tenant")
@@ -50,16 +48,33 @@ func (s *service) webhook(w http.ResponseWriter, r *http.Request) {
 
 	// The job ID begins with the tenant, so a webhook that is signed with one tenant's secret can't
 	// affect another tenant's payouts.
-	job := jobID(tenant, p.ID)
-	err = s.worker.Report(ctx, job, action, object)
+	s.report(w, r, jobID(tenant, p.ID), object)
+}
+
+// report records a webhook's object, and answers with a 5xx only if the bank should send it again.
+//
+// If the contract can't judge the object, and the payout has no outcome yet, the object may be its
+// result, so the bank has to keep it until you have fixed the contract. With the built-in contracts
+// for Stripe and PayPal, leave out hasOutcome: many of their events aren't a request's result.
+func (s *service) report(w http.ResponseWriter, r *http.Request, job string, object []byte) {
+	ctx := r.Context()
+	err := s.worker.Report(ctx, job, action, object)
 	switch {
 	case errors.Is(err, intentlog.ErrNotRecorded):
 		slog.InfoContext(ctx, "ignored a webhook for an unknown payout", "job", job)
 	case intentlog.IsPermanent(err): // For example, a payout was paid and then returned.
 		slog.ErrorContext(ctx, "webhook needs manual review", "job", job, "error", err)
+	case errors.Is(err, receipt.ReasonUnexpectedResponse) && s.hasOutcome(ctx, job): // For example, a chargeback.
+		slog.ErrorContext(ctx, "webhook isn't the request's result", "job", job, "error", err)
 	case err != nil:
 		fail(w, r, err) // The bank will send it again.
 	}
+}
+
+// hasOutcome reports whether a job's payout has ended.
+func (s *service) hasOutcome(ctx context.Context, job string) bool {
+	_, err := s.worker.Receipt(ctx, job, action)
+	return err == nil || intentlog.IsPermanent(err)
 }
 
 func sign(secret string, body []byte) string {

@@ -60,5 +60,9 @@
 // the webhook. Recovery usually finds the outcome by a retry or a lookup. If it can't, as when
 // Stripe keeps replaying a 500, the action needs manual review.
 //
+// For Adyen, do the same once the action has an outcome, or a chargeback is delivered again and
+// again. Until then, answer with a 5xx: Adyen has no lookup, and some of its events can be
+// attributed only once the action is pending.
+//
 // [failures that need manual review]: https://github.com/intentlog/intentlog/blob/main/docs/contracts.md#what-will-need-manual-review
 package provider
