@@ -37,6 +37,9 @@ stays on hold until a lookup, "intentctl confirm" or "intentctl reject" decides 
 retry the hold by its ID. If you name a request that is stopped, or that the service has accepted or
 performed, the command cancels the others that you name, and exits with status 1.
 
+A request that was claimed before the stop may still go out, if its process freezes or the log
+acknowledges the claim late.
+
 A request that a worker is sending is waited for, which takes a minute if that worker was killed.
 If a job has recorded an action since an operator's decision, name the action, since it may be a refund.
 
