@@ -30,7 +30,7 @@ type rating struct {
 	Grade
 	distance int
 	fault    string // why the term isn't found, if it is there at all
-	isLong   bool   // what is there has at least [minLong] characters
+	isLong   bool   // what is there [isLong]
 }
 
 func (t *term) rated(found Grade) rating {

@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"unicode"
 
 	"golang.org/x/text/unicode/norm"
 
@@ -16,8 +17,13 @@ import (
 // This file separates a number from its label. A number runs from its first digit to its last.
 // Whatever surrounds it, as in US$99.90 or INV-20818, ranks a request but never hides it.
 
-// minLong is how many characters make a number or a reference too rare for a coincidence.
-const minLong = 5
+// isLong reports whether a number or a reference is too rare for a coincidence. That takes five
+// characters, of which one may be the separator of an amount.
+func isLong(text string) bool {
+	const least = 5
+	n := len(Fold(text))
+	return n >= least || (n == least-1 && strings.ContainsAny(firstToLastDigit.FindString(text), ".,"))
+}
 
 // A core is the number or the reference in a term.
 type core struct {
@@ -52,14 +58,27 @@ func labeledTerm(text string) *term {
 	text = norm.NFKC.String(text)
 	t.addCore(firstToLastDigit.FindString(text))
 
-	// The number of Ref:FTKQ7ZXW says little, and that of 20818/2026 may be two.
-	references := slices.DeleteFunc(reference.FindAllString(text, -1), func(r string) bool {
-		return len(Fold(r)) < minLong || !strings.ContainsAny(r, digits)
-	})
-	if len(references) > 0 {
-		t.addCore(slices.MaxFunc(references, func(a, b string) int { return cmp.Compare(len(a), len(b)) }))
+	// The number of Ref:FTKQ7ZXW says little, and that of 20818/2026 or of a row of CSV is several.
+	for _, r := range referencesIn(text) {
+		t.addCore(r)
 	}
 	return t
+}
+
+// referencesIn returns the longest few numbers and references of a text, if they are long.
+func referencesIn(text string) (all []string) {
+	const most = 4
+	for _, r := range reference.FindAllString(text, -1) {
+		if parseDecimal(firstToLastDigit.FindString(r)) == (decimal{}) {
+			all = append(all, strings.Split(r, ",")...)
+		} else {
+			all = append(all, r)
+		}
+	}
+
+	all = slices.DeleteFunc(all, func(r string) bool { return !isLong(r) || !strings.ContainsAny(r, digits) })
+	slices.SortStableFunc(all, func(a, b string) int { return cmp.Compare(len(b), len(a)) })
+	return all[:min(len(all), most)]
 }
 
 func (t *term) addCore(text string) {
@@ -72,10 +91,15 @@ func (t *term) hasLongNumber() bool {
 	return t.hasDigit && (t.isLong || slices.ContainsFunc(t.cores, func(c core) bool { return c.isLong }))
 }
 
+// splitWords splits a text at white space, and between the cells of a pasted row.
+func splitWords(text string) []string {
+	return strings.FieldsFunc(text, func(c rune) bool { return unicode.IsSpace(c) || c == ';' || c == '|' })
+}
+
 // wordsOf returns the terms for the words of a text. Those of a number such as 1 250,50 each have the
 // whole number as a core, but keep their own meaning too, because 12 250.00 may be two numbers.
 func wordsOf(text string) (words []*term) {
-	typed := strings.Fields(text)
+	typed := splitWords(text)
 	all := make([]*term, len(typed))
 	for i, word := range typed {
 		all[i] = labeledTerm(word)
@@ -114,7 +138,7 @@ func (c core) ratingOf(t *term, r rating) rating {
 
 // labelsOf returns the folded letters before and after the number in each word of a text.
 func labelsOf(text string) (labels [][]byte) {
-	for word := range strings.FieldsSeq(norm.NFKC.String(text)) {
+	for _, word := range splitWords(norm.NFKC.String(text)) {
 		if at := firstToLastDigit.FindStringIndex(word); at != nil {
 			for _, label := range letters.FindAllString(word[:at[0]]+" "+word[at[1]:], -1) {
 				labels = append(labels, fold(label).chars)

@@ -80,7 +80,7 @@ func New(text, ownNames string) *Matcher {
 	}
 
 	m := &Matcher{phrase: labeledTerm(text), labels: labelsOf(text), raw: folded{isRaw: true}}
-	if len(strings.Fields(text)) > 1 {
+	if len(splitWords(text)) > 1 {
 		m.words = wordsOf(text)
 	}
 

@@ -33,7 +33,7 @@ type term struct {
 	// is empty if the text has only punctuation.
 	variants []variant
 	hasDigit bool
-	isLong   bool // see [minLong]
+	isLong   bool // see [isLong]
 	weight   int  // see [weightOf]
 	amount   decimal
 	cents    decimal
@@ -59,7 +59,7 @@ func variantOf(f folded, start int) (pieces variant) {
 func newTerm(text string) *term {
 	f := fold(text)
 	t := &term{typed: text, text: foldCase(text), hasDigit: bytes.ContainsAny(f.chars, digits), amount: parseDecimal(text)}
-	t.isLong = len(f.chars) >= minLong
+	t.isLong = isLong(text)
 	t.weight = weightOf(text)
 	t.cents = t.amount.inCents()
 	if len(f.chars) > 0 {

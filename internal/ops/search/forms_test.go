@@ -44,6 +44,7 @@ func (p payment) forms(locale language.Tag) []string {
 		typed + " EUR", "US$" + amount, "(" + amount + ")", amount + "\u00a0€", "CHF" + typed + "-",
 		fmt.Sprint("INV-", p.invoice), fmt.Sprint("Rechnung Nr. ", p.invoice), "Ref:" + p.reference,
 		"03.01.2027 SEPA Gutschrift " + p.reference + " Danke", "9 Jan 2027 transfer to supplier " + typed + " DR",
+		"03.01.2027;Okafor;-" + amount + ";EUR", fmt.Sprintf("2027-01-03,%d,1250.50", p.invoice),
 	}
 }
 

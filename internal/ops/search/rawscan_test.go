@@ -35,7 +35,7 @@ func (g generator) value() string {
 	case 2:
 		return g.pick("Okafor", "Ørsted", "invoice", "no.", "&", "job", "reference", "response", "body", "key", "action", "path", "message", "target")
 	}
-	return g.value() + g.pick(" ", " ", "\n", "/") + g.value()
+	return g.value() + g.pick(" ", " ", "\n", "/", ";", ",") + g.value()
 }
 
 // body returns a document with two fields, and its type.

@@ -122,6 +122,14 @@ func TestSearchHoldsFirst(t *testing.T) {
 	require.Equal(t, "invoice-0", found.Rows[0].Timeline.ID)
 }
 
+func TestSmallAmountOnStatement(t *testing.T) {
+	w := opstest.Open(t, memstore.New(nil), intentlog.Target{Send: opstest.Lose})
+	opstest.Hold(t, w, "pay", []byte(`{"amount":99.9}`))
+	for _, line := range []string{"03.01.2027 KARTE 99,90", "Jan 3 VISA 99.90 1,204.33"} {
+		require.Len(t, run(t, w.Log(), search.Search{Text: line}).Near, 1, line)
+	}
+}
+
 func TestBulk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := opstest.Open(t, memstore.New(nil), intentlog.Target{Send: opstest.Lose, BreakerThreshold: -1})
