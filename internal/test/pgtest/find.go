@@ -85,7 +85,10 @@ func Shared(tb testing.TB) *Server {
 	return s
 }
 
-var shared = sync.OnceValues(func() (*Server, error) { return Start(context.Background(), nil) })
+var shared = sync.OnceValues(func() (*Server, error) {
+	// Each parallel test has its own pools of connections.
+	return Start(context.Background(), &Options{Conf: []string{"max_connections = 300"}})
+})
 
 func require(tb testing.TB) {
 	tb.Helper()
