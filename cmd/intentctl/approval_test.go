@@ -76,6 +76,7 @@ func (m *mailer) send(result error, jobs ...string) {
 }
 
 func TestCancelLeavesNewerRequests(t *testing.T) {
+	t.Parallel()
 	withMailer(t, func(t *testing.T, m *mailer) {
 		news := m.enqueue("news", 100, "mail")
 		dryRun := m.run(t.Context(), exitOK, "cancel --target mail")
@@ -91,6 +92,7 @@ func TestCancelLeavesNewerRequests(t *testing.T) {
 
 // The mailing is still enqueueing its requests.
 func TestCancelReportsNewerRequests(t *testing.T) {
+	t.Parallel()
 	withMailer(t, func(t *testing.T, m *mailer) {
 		const cancel = "cancel --target mail --job news"
 		const newer = "40 newer requests match too, and can still be sent."
@@ -109,6 +111,7 @@ func TestCancelReportsNewerRequests(t *testing.T) {
 
 // The invoice is the oldest request, but it is held only after the dry run.
 func TestCancelLeavesNewerHolds(t *testing.T) {
+	t.Parallel()
 	withMailer(t, func(t *testing.T, m *mailer) {
 		invoice := m.enqueue("invoice", 1, "mail")
 		news := m.enqueue("news", 2, "mail")
@@ -125,6 +128,7 @@ func TestCancelLeavesNewerHolds(t *testing.T) {
 }
 
 func TestDecisionLeavesNewerHolds(t *testing.T) {
+	t.Parallel()
 	for _, decision := range []string{"confirm", "reject", "retry"} {
 		withMailer(t, func(t *testing.T, m *mailer) {
 			command := decision + " --target mail"
@@ -149,6 +153,7 @@ func TestDecisionLeavesNewerHolds(t *testing.T) {
 
 // The retry fails, and the operator repeats the command from the shell's history.
 func TestRepeatedRetryCommand(t *testing.T) {
+	t.Parallel()
 	withMailer(t, func(t *testing.T, m *mailer) {
 		news := m.enqueue("news", 1, "mail")
 		m.send(receipt.ReasonTransport, news...)
@@ -163,6 +168,7 @@ func TestRepeatedRetryCommand(t *testing.T) {
 // Of three throttled requests, one is being retried during the dry run, and one is too young for
 // it. Both match afterward, when a worker has renewed all the holds.
 func TestBulkCommandsOnRenewedHolds(t *testing.T) {
+	t.Parallel()
 	for _, verb := range []string{"cancel", "reject"} {
 		withMailer(t, func(t *testing.T, m *mailer) {
 			jobs := m.enqueue("old", 2, "mail")
@@ -184,6 +190,7 @@ func TestBulkCommandsOnRenewedHolds(t *testing.T) {
 }
 
 func TestDryRunCountsLaterRequests(t *testing.T) {
+	t.Parallel()
 	withMailer(t, func(t *testing.T, m *mailer) {
 		const warning = "so 2 later requests will still be sent, such as order-0/ship. By action: ship (2).\n"
 		orders := m.enqueue("order", 3, "mail")
@@ -197,6 +204,7 @@ func TestDryRunCountsLaterRequests(t *testing.T) {
 }
 
 func TestDryRunSkipsDamagedJob(t *testing.T) {
+	t.Parallel()
 	withMailer(t, func(t *testing.T, m *mailer) {
 		m.send(receipt.ReasonTransport, m.enqueue("news", 1, "mail")...)
 		damaged := store.Event{JobID: "news-1", EventID: "news-1/1", Attempt: 1, Step: 1, Type: store.Started}
@@ -209,6 +217,7 @@ func TestDryRunSkipsDamagedJob(t *testing.T) {
 }
 
 func TestApprovalAfterResend(t *testing.T) {
+	t.Parallel()
 	withMailer(t, func(t *testing.T, m *mailer) {
 		letters := m.enqueue("letter", 1, "post")
 		m.send(receipt.ReasonTransport, letters...)

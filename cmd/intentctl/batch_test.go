@@ -125,6 +125,7 @@ func shownFilter(page string) url.Values {
 }
 
 func TestStillOpenKeepsSpanOfTime(t *testing.T) {
+	t.Parallel()
 	eachBiller(t, func(t *testing.T, b *biller) {
 		mark := func() string { // A recorded time can be a second early.
 			time.Sleep(10 * time.Millisecond)
@@ -156,6 +157,7 @@ func TestStillOpenKeepsSpanOfTime(t *testing.T) {
 }
 
 func TestStillOpenOffersNoWiderList(t *testing.T) {
+	t.Parallel()
 	eachBiller(t, func(t *testing.T, b *biller) {
 		b.queue("bank", "/", "queued")
 		b.hold("bank", "/lose", "lost")
@@ -174,6 +176,7 @@ func TestStillOpenOffersNoWiderList(t *testing.T) {
 }
 
 func TestListShowsItsWholeFilter(t *testing.T) {
+	t.Parallel()
 	eachBiller(t, func(t *testing.T, b *biller) {
 		b.hold("bank", "/down", "42/down")
 		time.Sleep(10 * time.Millisecond)
@@ -221,6 +224,7 @@ func (b *biller) outage() {
 }
 
 func TestRetryByFilterLeavesResolvingHolds(t *testing.T) {
+	t.Parallel()
 	eachBiller(t, func(t *testing.T, b *biller) {
 		b.outage()
 		dryRun := b.say(exitOK, "retry --target pay")
@@ -237,6 +241,7 @@ func TestRetryByFilterLeavesResolvingHolds(t *testing.T) {
 }
 
 func TestDecisionByFilterLeavesResolvingHolds(t *testing.T) {
+	t.Parallel()
 	for verdict, state := range map[string]string{"confirm": "done", "reject": "rejected"} {
 		eachBiller(t, func(t *testing.T, b *biller) {
 			b.outage()
@@ -251,6 +256,7 @@ func TestDecisionByFilterLeavesResolvingHolds(t *testing.T) {
 }
 
 func TestAutoIsAFilter(t *testing.T) {
+	t.Parallel()
 	eachBiller(t, func(t *testing.T, b *biller) {
 		b.outage()
 		b.queue("bank", "/", "queued")
@@ -269,6 +275,7 @@ func TestAutoIsAFilter(t *testing.T) {
 
 // The operator hasn't looked into a hold that has come to need a decision since the dry run.
 func TestResolvingCountsAtDryRun(t *testing.T) {
+	t.Parallel()
 	eachBiller(t, func(t *testing.T, b *biller) {
 		b.outage()
 		retry := b.approved("retry --target pay")
@@ -300,6 +307,7 @@ func (b *biller) decideList(page, decision, scope, count string) string {
 }
 
 func TestWholeListLeavesResolvingHolds(t *testing.T) {
+	t.Parallel()
 	eachBiller(t, func(t *testing.T, b *biller) {
 		b.outage()
 		b.hold("cards", "/lose", "settled")
@@ -324,6 +332,7 @@ func TestWholeListLeavesResolvingHolds(t *testing.T) {
 }
 
 func TestJobPrefix(t *testing.T) {
+	t.Parallel()
 	eachBiller(t, func(t *testing.T, b *biller) {
 		for _, customer := range []string{"42", "142", "acme", "Acme"} {
 			b.queue("bank", "/", customer+"/queued")
@@ -352,6 +361,7 @@ func TestJobPrefix(t *testing.T) {
 }
 
 func TestJobThatNoIDCanMatch(t *testing.T) {
+	t.Parallel()
 	o := officeOnSQLite(t)
 	console := newTab(t, o.Log(), "ada")
 	for typed, cause := range map[string]string{
@@ -387,6 +397,7 @@ func namedJobs(result string) (jobs []string) {
 
 // Two requests are paid while the dry run is counting, so its number doesn't include them.
 func TestCancelNamesWhatDryRunMissed(t *testing.T) {
+	t.Parallel()
 	for _, paidLater := range []int{0, 2} {
 		eachBiller(t, func(t *testing.T, b *biller) {
 			b.queue("bank", "/", numbered("bill", 6)...)
@@ -405,6 +416,7 @@ func TestCancelNamesWhatDryRunMissed(t *testing.T) {
 }
 
 func TestListNamesEveryPaidRequest(t *testing.T) {
+	t.Parallel()
 	eachBiller(t, func(t *testing.T, b *biller) {
 		b.queue("bank", "/", numbered("bill", 30)...)
 		form := fill(b.console.get("/list?state=active&target=pay"), "cancel", "all")
@@ -423,6 +435,7 @@ func TestListNamesEveryPaidRequest(t *testing.T) {
 }
 
 func TestCancelThatIsTooLateNamesEveryRequest(t *testing.T) {
+	t.Parallel()
 	eachBiller(t, func(t *testing.T, b *biller) {
 		b.queue("bank", "/", numbered("bill", 22)...)
 		cancel := b.approved("cancel --target pay")
@@ -439,6 +452,7 @@ func (tooLarge) Scan(context.Context, bool, func(store.History) error) error {
 }
 
 func TestCancelSaysThatItGaveUpNaming(t *testing.T) {
+	t.Parallel()
 	eachBiller(t, func(t *testing.T, b *biller) {
 		b.queue("bank", "/", numbered("bill", 2)...)
 		console := newTab(t, tooLarge{b.Log()}, "ada")

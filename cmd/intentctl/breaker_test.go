@@ -101,6 +101,7 @@ func testOpenBreaker(t *testing.T, log store.WorkerStore, address string) {
 // A wrong health check stops every request, so the tools must name it, even if they hide its
 // message.
 func TestFailingReadyIsShown(t *testing.T) {
+	t.Parallel()
 	path := filepath.Join(t.TempDir(), "intents.db")
 	log, err := sqlitestore.Open(t.Context(), path, nil)
 	require.NoError(t, err)

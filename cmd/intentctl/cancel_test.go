@@ -18,6 +18,7 @@ import (
 )
 
 func TestCancelWithFilter(t *testing.T) {
+	t.Parallel()
 	f := filled(t, 0)
 	ctx := t.Context()
 	w, err := worker.Open(ctx, f, &worker.Options{Targets: intentlog.Targets{"mail": {
@@ -70,6 +71,7 @@ func TestCancelWithFilter(t *testing.T) {
 }
 
 func TestCancelBatchThatIsBeingSent(t *testing.T) {
+	t.Parallel()
 	const batch = 300
 	f := filled(t, 0)
 	ctx := t.Context()

@@ -79,6 +79,7 @@ func (l interrupting) Append(ctx context.Context, job string, after store.Head, 
 }
 
 func TestConfirmInterrupted(t *testing.T) {
+	t.Parallel()
 	ctx, interrupt := context.WithCancel(t.Context())
 	defer interrupt()
 	log := interrupting{filled(t, 1001).Store, interrupt}
@@ -119,11 +120,13 @@ func testInterventions(t *testing.T, log store.WorkerStore, ctl func(want exitSt
 }
 
 func TestInterventions(t *testing.T) {
+	t.Parallel()
 	f := filled(t, 0)
 	testInterventions(t, f.Store, func(want exitStatus, args ...string) string { return f.run(t.Context(), want, strings.Join(args, " ")) })
 }
 
 func TestCancelJob(t *testing.T) {
+	t.Parallel()
 	f := filled(t, 1)
 	w, err := worker.Open(t.Context(), f.Store, &worker.Options{Targets: intentlog.Targets{"bank": {Base: "https://bank.example"}}})
 	require.NoError(t, err)
@@ -140,6 +143,7 @@ func TestCancelJob(t *testing.T) {
 }
 
 func TestOperatorNames(t *testing.T) {
+	t.Parallel()
 	f := filled(t, 1)
 	for _, command := range []string{"confirm invoice-0 --why seen", "cancel invoice-0 --why unwanted", "report failed invoice-0", "serve"} {
 		for _, name := range []string{"\u200b", "ada\x1b[2J", "setting"} {
@@ -150,6 +154,7 @@ func TestOperatorNames(t *testing.T) {
 
 // Whoever can write to the log or its index can't move the operator's cursor, nor forge a line.
 func TestEscaping(t *testing.T) {
+	t.Parallel()
 	const hostile = "\x1b[2J\u202e\nforged"
 	f := filled(t, 0)
 	damaged := store.Event{JobID: "j" + hostile, EventID: hostile, Attempt: 1, Step: 1, Type: store.Started, Detail: hostile}
@@ -167,6 +172,7 @@ func TestEscaping(t *testing.T) {
 }
 
 func TestListTenants(t *testing.T) {
+	t.Parallel()
 	f := filled(t, 0)
 	require.NoError(t, holds.Pending(t.Context(), f.Store, 1000))
 	require.Equal(t, "0 jobs need a decision, 0 may resolve automatically. 0 jobs are in progress, 1,000 are pending.\n", f.run(t.Context(), exitOK, "list"))
@@ -182,6 +188,7 @@ func TestListTenants(t *testing.T) {
 
 // OnOutcome gets each kind of outcome that intentctl records.
 func TestOnOutcome(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		f := filled(t, 6)
 		outcomes := make(chan string, 10)
@@ -208,6 +215,7 @@ func TestOnOutcome(t *testing.T) {
 
 // intentctl shows when OnOutcome fails.
 func TestListUndeliveredOutcome(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		f := filled(t, 1)
 		var repaired atomic.Bool
@@ -242,6 +250,7 @@ func TestListUndeliveredOutcome(t *testing.T) {
 
 // In a backup, requests that were sent after it was made look unsent.
 func TestRestored(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var sent atomic.Int32
 		start := func(log store.WorkerStore) *worker.Worker {
@@ -297,6 +306,7 @@ func TestRestored(t *testing.T) {
 
 // A damaged job can't end, so the operator deletes it.
 func TestDeleteDamagedJob(t *testing.T) {
+	t.Parallel()
 	f := filled(t, 1)
 	db, err := sql.Open("sqlite", f.path)
 	require.NoError(t, err)
@@ -336,6 +346,7 @@ func TestDeleteDamagedJob(t *testing.T) {
 }
 
 func TestRecoverNeedsDecision(t *testing.T) {
+	t.Parallel()
 	f := filled(t, 2)
 	require.NoError(t, f.Close())
 	f.run(t.Context(), exitOK, "recover notice-1")
@@ -343,11 +354,13 @@ func TestRecoverNeedsDecision(t *testing.T) {
 }
 
 func TestFindExport(t *testing.T) {
+	t.Parallel()
 	require.Equal(t, 1+120, strings.Count(filled(t, 300).run(t.Context(), exitOK, "find invoice --csv"), "\n"))
 }
 
 // A request that no worker is sending needs attention, even though it isn't on hold.
 func TestListNoWorker(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		f := filled(t, 1)
 		require.NoError(t, f.Close())
@@ -360,6 +373,7 @@ func TestListNoWorker(t *testing.T) {
 
 // A running worker keeps postponing a damaged job, so that it is never overdue.
 func TestListDamagedJob(t *testing.T) {
+	t.Parallel()
 	f := filled(t, 0)
 	damaged := store.Event{JobID: "j", EventID: "j/1", Attempt: 1, Step: 1, Type: store.Started, Detail: "{"}
 	_, err := f.Append(t.Context(), "j", store.Head{}, []store.Event{damaged}, store.Index{Target: "bank", Since: time.Now().Add(-time.Hour), Wait: time.Hour})
@@ -378,6 +392,7 @@ func (unscannable) Scan(context.Context, bool, func(store.History) error) error 
 
 // The counts of a partial scan must not be printed as if they were those of the whole log.
 func TestVerifyStopped(t *testing.T) {
+	t.Parallel()
 	err := verify(t.Context(), &tool{}, unscannable{})
 	require.EqualError(t, err, "stopped after 0 events: connection lost")
 }
@@ -385,6 +400,7 @@ func TestVerifyStopped(t *testing.T) {
 // Without their labels, the key would look like a field named "body", and the worker's ID like a
 // stray word.
 func TestTraceLabels(t *testing.T) {
+	t.Parallel()
 	f := filled(t, 0)
 	in := intent.POST("desk", "/tickets", []byte("Ref: order/ticket")).WithAction("order", "ticket")
 	claim, err := recovery.Record(t.Context(), f.Store, in, intentlog.Target{}, nil)
@@ -398,6 +414,7 @@ func TestTraceLabels(t *testing.T) {
 
 // A command that trace suggests applies only to the hold that it has shown.
 func TestTraceHoldChanged(t *testing.T) {
+	t.Parallel()
 	f := filled(t, 0)
 	w, err := worker.Open(t.Context(), f.Store, &worker.Options{Targets: intentlog.Targets{"bank": {
 		Send: func(context.Context, receipt.Request) (*receipt.Receipt, error) { return nil, io.ErrUnexpectedEOF },
@@ -421,6 +438,7 @@ func TestTraceHoldChanged(t *testing.T) {
 }
 
 func TestDeleteRecentJob(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		ctx := t.Context()
 		log := filled(t, 0)

@@ -10,6 +10,7 @@ import (
 )
 
 func TestConsoleShowsPauses(t *testing.T) {
+	t.Parallel()
 	eachBiller(t, func(t *testing.T, b *biller) {
 		b.hold("bank", "/lose", "held")
 		b.queue("cards", "/", "queued")

@@ -61,6 +61,7 @@ func fill(page, decision, scope string) url.Values {
 }
 
 func TestMistypedFilter(t *testing.T) {
+	t.Parallel()
 	eachOffice(t, func(t *testing.T, o office) {
 		o.do("lost", "payout", "bank", "/lose", "Ann")
 		console := newTab(t, o.Log(), "ada")
@@ -83,6 +84,7 @@ func TestMistypedFilter(t *testing.T) {
 
 // A page must not link to an address that the console refuses.
 func TestLinksHaveKnownParameters(t *testing.T) {
+	t.Parallel()
 	f := filled(t, 600)
 	console := newTab(t, f.Store, "ada")
 	link := regexp.MustCompile(`href="((?:list|find|export)[^"]*)"`)
@@ -101,6 +103,7 @@ func TestLinksHaveKnownParameters(t *testing.T) {
 }
 
 func TestRefusalLooksLikeOne(t *testing.T) {
+	t.Parallel()
 	eachOffice(t, func(t *testing.T, o office) {
 		for _, job := range []string{"lost-0", "lost-1"} {
 			o.do(job, "payout", "bank", "/lose", "Ann")
@@ -117,6 +120,7 @@ func TestRefusalLooksLikeOne(t *testing.T) {
 
 // Only the process that calls Run knows its schedule there.
 func TestNoCheckIsOfferedOnFluss(t *testing.T) {
+	t.Parallel()
 	eachOffice(t, func(t *testing.T, o office) {
 		require.NoError(t, holds.Outage(t.Context(), o.Log(), 1))
 		isFluss := strings.HasPrefix(o.address, "fluss:")

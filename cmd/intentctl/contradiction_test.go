@@ -10,6 +10,7 @@ import (
 )
 
 func TestCloseContradictions(t *testing.T) {
+	t.Parallel()
 	ctx := t.Context()
 	f := filled(t, 0)
 	require.NoError(t, holds.Contradicted(ctx, f.Store, "stands"))
@@ -32,6 +33,7 @@ func TestCloseContradictions(t *testing.T) {
 }
 
 func TestDuplicateAdvice(t *testing.T) {
+	t.Parallel()
 	ctx := t.Context()
 	f := filled(t, 0)
 	require.NoError(t, holds.Duplicate(ctx, f.Store, "twice"))
@@ -44,6 +46,7 @@ func TestDuplicateAdvice(t *testing.T) {
 
 // An operator needs the references to find both payouts, so --hide doesn't remove them.
 func TestHideKeepsReferences(t *testing.T) {
+	t.Parallel()
 	ctx := t.Context()
 	f := filled(t, 0)
 	require.NoError(t, holds.Duplicate(ctx, f.Store, "twice"))
@@ -54,6 +57,7 @@ func TestHideKeepsReferences(t *testing.T) {
 
 // "It happened" is true of a payment that was made twice, but must not close its hold.
 func TestBatchLeavesContradictions(t *testing.T) {
+	t.Parallel()
 	const left = `(?s)1 request stays on hold as duplicate_effect.*Affected: twice/payout\..*as contradicted.*Affected: disputed/payout\.`
 	for way, confirmAll := range map[string]func(office) string{
 		"filter": func(o office) string {
@@ -83,6 +87,7 @@ func TestBatchLeavesContradictions(t *testing.T) {
 		},
 	} {
 		t.Run(way, func(t *testing.T) {
+			t.Parallel()
 			eachOffice(t, func(t *testing.T, o office) {
 				o.do("lost-0", "payout", "bank", "/lose", "Ann")
 				o.do("lost-1", "payout", "bank", "/lose", "Bo")

@@ -16,6 +16,7 @@ import (
 // A plain copy of the main file is all that is left of a log. It has a damaged job, and a charge
 // that was sent after the copy was made.
 func TestRestoreCopyOfMainFile(t *testing.T) {
+	t.Parallel()
 	ctx := t.Context()
 	live := filled(t, 0)
 	charges := 0
@@ -81,6 +82,7 @@ func TestRestoreCopyOfMainFile(t *testing.T) {
 }
 
 func TestCopyOfMainFileIsNotUpgraded(t *testing.T) {
+	t.Parallel()
 	path := oldSQLite(t, "commits/2ba59580")
 	require.NoError(t, os.Remove(path+"-acked"))
 

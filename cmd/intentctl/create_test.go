@@ -29,6 +29,7 @@ func newFakeFluss(t *testing.T) (fake *flusstest.Fake, address string) {
 }
 
 func TestCreate(t *testing.T) {
+	t.Parallel()
 	fake, address := newFakeFluss(t)
 	admin := flusstest.NewAdmin(t, fluss.Options{Bootstrap: []string{fake.Bootstrap()}})
 	describe := func(table string) *fluss.TableInfo {
@@ -63,6 +64,7 @@ func TestCreate(t *testing.T) {
 
 // The log has lost the retry of a request, which therefore looks unsent.
 func TestRestoredOnFluss(t *testing.T) {
+	t.Parallel()
 	ctx := t.Context()
 	fake, address := newFakeFluss(t)
 	runAt(t, address, exitOK, "create")
@@ -126,6 +128,7 @@ func TestRestoredOnFluss(t *testing.T) {
 
 // Nothing has run for longer than the TTL, which has removed the first events and all checkpoints.
 func TestLogWhoseCheckpointsHaveExpired(t *testing.T) {
+	t.Parallel()
 	fake, address := newFakeFluss(t)
 	runAt(t, address, exitOK, "create", "--retention", "1d")
 

@@ -14,6 +14,7 @@ import (
 )
 
 func TestGiveUpShowsOnlyItsOwn(t *testing.T) {
+	t.Parallel()
 	eachOffice(t, func(t *testing.T, o office) {
 		err := o.Job(t.Context(), "payroll", func(ctx context.Context, j *worker.Job) error {
 			_, err := j.Do(ctx, "payout", intent.POST("bank", "/lose", map[string]string{"recipient": "Fairbanks", "amount": "92.50"}))
@@ -41,8 +42,10 @@ func TestGiveUpShowsOnlyItsOwn(t *testing.T) {
 }
 
 func TestRetryShowsNoLaterDecision(t *testing.T) {
+	t.Parallel()
 	for verdict, later := range map[string][]string{"reject": nil, "confirm": {"--reference", "tr_7"}} {
 		t.Run(verdict, func(t *testing.T) {
+			t.Parallel()
 			eachOffice(t, func(t *testing.T, o office) {
 				o.do("order", "payout", "bank", "/lose", "Fairbanks")
 				o.run(exitOK, "retry", "order", "--by", "ada", "--why", "not on the statement")

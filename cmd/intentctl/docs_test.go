@@ -152,6 +152,7 @@ func confirmOnPage(t *testing.T, w *worker.Worker) {
 
 // intentctl has every command and flag that a document uses.
 func TestDocsCommandLines(t *testing.T) {
+	t.Parallel()
 	commandLine := regexp.MustCompile("(?m)(?:^(?:\\S*/)?|`)intentctl ([^`\n>|&]+)")
 	repo := os.DirFS("../..")
 	checked := 0

@@ -7,6 +7,7 @@ import (
 )
 
 func TestEraseOldCountsWhatItLeaves(t *testing.T) {
+	t.Parallel()
 	eachErasable(t, func(t *testing.T, e *erasable) {
 		e.book("paid", "/invoices")
 		e.book("continued", "/invoices")
@@ -38,6 +39,7 @@ func TestEraseOldCountsWhatItLeaves(t *testing.T) {
 
 // Nobody can say how many old jobs are left, so this is a failure.
 func TestEraseOldOnDamagedLog(t *testing.T) {
+	t.Parallel()
 	eachErasable(t, func(t *testing.T, e *erasable) {
 		e.book("held", "/lost")
 		e.book("paid", "/invoices")

@@ -27,6 +27,7 @@ func (e *erasable) withData(jobs ...string) []string {
 // The PostgreSQL server's locale ignores case and punctuation at first, so its order would put some
 // of the other jobs inside the range, and some of the customer's outside.
 func TestEraseRangeIsExact(t *testing.T) {
+	t.Parallel()
 	others := []string{
 		"acme/a_n", "acme/a_n.", "acme/a_n./1", "acme/a_n-1", "acme/a_n0", "acme/a_n0/1", "acme/a_n:1", "acme/a_na/1",
 		"acme/A_N/1", "acme/ann/1", "acme/an/1", "acme//1", "/acme/a_n/1",
@@ -54,6 +55,7 @@ func TestEraseRangeIsExact(t *testing.T) {
 		},
 	} {
 		t.Run(api, func(t *testing.T) {
+			t.Parallel()
 			eachErasable(t, func(t *testing.T, e *erasable) {
 				for _, job := range all {
 					e.book(job, "/invoices")
@@ -83,6 +85,7 @@ func TestEraseRangeIsExact(t *testing.T) {
 }
 
 func TestEraseSeveralNames(t *testing.T) {
+	t.Parallel()
 	eachErasable(t, func(t *testing.T, e *erasable) {
 		jobs := []string{"ann/1", "ann/2", "bob/1"}
 		for _, job := range jobs {
@@ -105,6 +108,7 @@ func TestEraseSeveralNames(t *testing.T) {
 }
 
 func TestEraseRangeKeepsJobs(t *testing.T) {
+	t.Parallel()
 	eachErasable(t, func(t *testing.T, e *erasable) {
 		for _, job := range []string{"ann/altered", "ann/done", "ann/headless", "ann/later"} {
 			e.book(job, "/invoices")
@@ -150,6 +154,7 @@ func TestEraseRangeKeepsJobs(t *testing.T) {
 }
 
 func TestEraseWithoutPrivilege(t *testing.T) {
+	t.Parallel()
 	e := erasableOnPostgres(t)
 	e.book("ann/0", "/lost")
 	for i := range 20 {
@@ -174,6 +179,7 @@ func TestEraseWithoutPrivilege(t *testing.T) {
 }
 
 func TestEraseFromGoOnFluss(t *testing.T) {
+	t.Parallel()
 	fake, err := flusstest.NewFake(flusstest.FakeOptions{})
 	require.NoError(t, err)
 	defer fake.Close()

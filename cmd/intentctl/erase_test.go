@@ -51,6 +51,7 @@ type erasable struct {
 
 func eachErasable(t *testing.T, test func(*testing.T, *erasable)) {
 	t.Run("sqlite", func(t *testing.T) {
+		t.Parallel()
 		path := filepath.Join(t.TempDir(), "intents.db")
 		log, err := sqlitestore.Open(t.Context(), path, nil)
 		require.NoError(t, err)
@@ -58,7 +59,10 @@ func eachErasable(t *testing.T, test func(*testing.T, *erasable)) {
 		test(t, e.start("sqlite", path+"?_pragma=busy_timeout(10000)"))
 	})
 
-	t.Run("postgres", func(t *testing.T) { test(t, erasableOnPostgres(t)) })
+	t.Run("postgres", func(t *testing.T) {
+		t.Parallel()
+		test(t, erasableOnPostgres(t))
+	})
 }
 
 func erasableOnPostgres(t *testing.T) *erasable {
@@ -160,6 +164,7 @@ func (e *erasable) hasData(job string) bool {
 }
 
 func TestEraseThenRedeliver(t *testing.T) {
+	t.Parallel()
 	eachErasable(t, func(t *testing.T, e *erasable) {
 		ctx := t.Context()
 		e.book("paid", "/invoices")
@@ -287,6 +292,7 @@ func requireEnqueueIgnoresRepeat(t *testing.T, e *erasable) {
 }
 
 func TestEraseThenCallWithSDK(t *testing.T) {
+	t.Parallel()
 	eachErasable(t, func(t *testing.T, e *erasable) {
 		sdk := func(ctx context.Context) error {
 			req, err := http.NewRequestWithContext(ctx, http.MethodPost, "https://erp.example/invoices/"+personal, strings.NewReader("{}"))
@@ -315,6 +321,7 @@ func TestEraseThenCallWithSDK(t *testing.T) {
 }
 
 func TestEraseThenLateEvidence(t *testing.T) {
+	t.Parallel()
 	eachErasable(t, func(t *testing.T, e *erasable) {
 		ctx := t.Context()
 		for _, job := range []string{"confirmed", "rejected"} {
@@ -363,6 +370,7 @@ func TestEraseThenLateEvidence(t *testing.T) {
 }
 
 func TestEraseRefused(t *testing.T) {
+	t.Parallel()
 	eachErasable(t, func(t *testing.T, e *erasable) {
 		e.book("held", "/lost")
 		e.book("paid", "/invoices")
@@ -415,6 +423,7 @@ func TestEraseRefused(t *testing.T) {
 }
 
 func TestToolsShowErasedJob(t *testing.T) {
+	t.Parallel()
 	eachErasable(t, func(t *testing.T, e *erasable) {
 		e.book("decided", "/lost")
 		e.ctl(exitOK, "confirm", "decided", "--by", "ada", "--why", personal+" has it", "--reference", "in_7")
@@ -434,6 +443,7 @@ func TestToolsShowErasedJob(t *testing.T) {
 
 // The arguments are those that xargs makes of a list that was saved on Windows.
 func TestRemoveJobsOfList(t *testing.T) {
+	t.Parallel()
 	eachErasable(t, func(t *testing.T, e *erasable) {
 		jobs := []string{"a", "b", intent.ID("c@example.com")}
 		for _, job := range jobs {
@@ -450,6 +460,7 @@ func TestRemoveJobsOfList(t *testing.T) {
 }
 
 func TestRemoveDamagedJob(t *testing.T) {
+	t.Parallel()
 	eachErasable(t, func(t *testing.T, e *erasable) {
 		const job = "not an ID"
 		_, err := e.log.Append(t.Context(), job, store.Head{}, []store.Event{{JobID: job, EventID: "x", Step: 1, Type: store.Started}}, store.Index{})
@@ -465,6 +476,7 @@ func TestRemoveDamagedJob(t *testing.T) {
 }
 
 func TestEraseThenVacuum(t *testing.T) {
+	t.Parallel()
 	eachErasable(t, func(t *testing.T, e *erasable) {
 		for i := range 25 {
 			e.book(fmt.Sprint("invoice-", i), fmt.Sprint("/invoices/", i))
@@ -493,10 +505,12 @@ func TestEraseThenVacuum(t *testing.T) {
 }
 
 func TestEraseOnFluss(t *testing.T) {
+	t.Parallel()
 	require.Contains(t, runAt(t, "fluss://127.0.0.1:1", exitFailure, "erase", "paid", "--yes"), "Fluss can't be erased")
 }
 
 func TestDryRunsPointToErase(t *testing.T) {
+	t.Parallel()
 	eachErasable(t, func(t *testing.T, e *erasable) {
 		e.book("paid", "/invoices")
 		for _, args := range [][]string{{"delete", "paid"}, {"expire", "--older", "90d"}} {

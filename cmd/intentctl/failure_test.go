@@ -16,6 +16,7 @@ import (
 )
 
 func TestListFailures(t *testing.T) {
+	t.Parallel()
 	f := filled(t, 0)
 	ctx := t.Context()
 	require.NoError(t, outage.Emails(ctx, f.Store, 31))
@@ -43,6 +44,7 @@ func TestListFailures(t *testing.T) {
 }
 
 func TestListShowsServicesLink(t *testing.T) {
+	t.Parallel()
 	const link = "https://console.example.com/apis/mail?project=42"
 	service := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.WriteHeader(http.StatusForbidden)
@@ -61,6 +63,7 @@ func TestListShowsServicesLink(t *testing.T) {
 
 // The delivered emails are too recent to be among the rows that list shows.
 func TestDecideByFailure(t *testing.T) {
+	t.Parallel()
 	f := filled(t, 0)
 	ctx := t.Context()
 	require.NoError(t, outage.Emails(ctx, f.Store, 60))

@@ -7,6 +7,7 @@ import (
 )
 
 func TestFilterSpellings(t *testing.T) {
+	t.Parallel()
 	o := officeOnSQLite(t)
 	o.do("lost", "payout", "bank", "/lose", "Ann")
 	o.enqueue("withdrawn", "payout", "bank", "Bob")
@@ -17,6 +18,7 @@ func TestFilterSpellings(t *testing.T) {
 }
 
 func TestFilterTakesOneValue(t *testing.T) {
+	t.Parallel()
 	f := filled(t, 1)
 	for _, command := range []string{"cancel --action a --action b", "find --target bank --target mail", "retry --job a --job b"} {
 		require.Contains(t, f.run(t.Context(), exitUsage, command), "takes one value")

@@ -90,12 +90,19 @@ func (o office) export(columns string, args ...string) (rows []string) {
 	return rows
 }
 
-func TestRequestsOnEveryStore(t *testing.T) { eachOffice(t, testRequests) }
+func TestRequestsOnEveryStore(t *testing.T) {
+	t.Parallel()
+	eachOffice(t, testRequests)
+}
 
-// eachOffice runs a test on each store.
+// eachOffice runs a test on each store, in parallel, so it returns before they have run.
 func eachOffice(t *testing.T, test func(*testing.T, office)) {
-	t.Run("SQLite", func(t *testing.T) { test(t, officeOnSQLite(t)) })
+	t.Run("SQLite", func(t *testing.T) {
+		t.Parallel()
+		test(t, officeOnSQLite(t))
+	})
 	t.Run("PostgreSQL", func(t *testing.T) {
+		t.Parallel()
 		url := pgtest.Shared(t).Database(t, "UTF8")
 		require.NoError(t, pgstore.Migrate(t.Context(), url, nil))
 		log, err := pgstore.Open(t.Context(), url, nil)
@@ -104,6 +111,7 @@ func eachOffice(t *testing.T, test func(*testing.T, office)) {
 		test(t, newOffice(t, log, url))
 	})
 	t.Run("Fluss", func(t *testing.T) {
+		t.Parallel()
 		fake, address := newFakeFluss(t)
 		log, err := flussstore.Open(t.Context(), fake.Bootstrap(), &flussstore.Options{Create: true})
 		require.NoError(t, err)
@@ -159,11 +167,15 @@ func testRequests(t *testing.T, o office) {
 }
 
 func TestFindByTime(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		o := officeOnSQLite(t)
+		f := filled(t, 0)
+		o := office{t: t, address: f.path}
 		for _, day := range []string{"first", "second", "third"} { // of January 2000
 			time.Sleep(12 * time.Hour)
-			o.do("job", day, "bank", "/", "Ada")
+			payer := newOffice(t, f.Store, f.path)
+			payer.do("job", day, "bank", "/", "Ada")
+			require.NoError(t, payer.Close()) // An open Worker would write heartbeats all day.
 			time.Sleep(12 * time.Hour)
 		}
 
@@ -177,6 +189,7 @@ func TestFindByTime(t *testing.T) {
 }
 
 func TestFindAsPeopleType(t *testing.T) {
+	t.Parallel()
 	o := officeOnSQLite(t)
 	o.do("invoice-20817", "payout", "bank", "/", "Zoë Müller")
 	o.do("note", "email", "mail", "/refuse", "about invoice 20817")
@@ -206,6 +219,7 @@ func TestFindAsPeopleType(t *testing.T) {
 }
 
 func TestTargetWithNothingOpen(t *testing.T) {
+	t.Parallel()
 	f := filled(t, 2500)
 	o := newOffice(t, f.Store, f.path)
 	o.enqueue("zzz", "copy", "archive", "")
@@ -218,6 +232,7 @@ func TestTargetWithNothingOpen(t *testing.T) {
 
 // A job has a contradiction at the bank, and a held email, of which the index knows nothing.
 func TestListSecondHoldOfJob(t *testing.T) {
+	t.Parallel()
 	o := officeOnSQLite(t)
 	o.do("order", "payout", "bank", "/refuse", "Ada")
 	o.do("order", "email", "mail", "/lose", "Ada")
@@ -230,6 +245,7 @@ func TestListSecondHoldOfJob(t *testing.T) {
 }
 
 func TestPastedInput(t *testing.T) {
+	t.Parallel()
 	const reason = "Asked the bank.\r\nIt\u00a0was paid."
 	const name = "علی\u200cرضا\u3000Ada"
 	o := officeOnSQLite(t)

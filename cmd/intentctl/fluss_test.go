@@ -35,6 +35,7 @@ import (
 
 // Read-only commands append no events, and a worker picks up a decision from the log.
 func TestFluss(t *testing.T) {
+	t.Parallel()
 	fake, err := flusstest.NewFake(flusstest.FakeOptions{TCP: true})
 	require.NoError(t, err)
 	defer fake.Close()
@@ -105,6 +106,7 @@ func runAt(t *testing.T, address string, want exitStatus, args ...string) string
 }
 
 func TestFlussInvalidAddress(t *testing.T) {
+	t.Parallel()
 	for address, want := range map[string]string{
 		"fluss://ada:hunter2@host:1/table":        "DATABASE.TABLE",
 		"fluss://ada:hunter2@host:1?ssl=true":     "the only parameters are",
@@ -124,6 +126,7 @@ func TestFlussInvalidAddress(t *testing.T) {
 }
 
 func TestFlussTLS(t *testing.T) {
+	t.Parallel()
 	fake, err := flusstest.NewFake(flusstest.FakeOptions{TCP: true, Users: map[string]string{"ada": "p@ss/word"}})
 	require.NoError(t, err)
 	defer fake.Close()

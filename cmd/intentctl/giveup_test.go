@@ -19,6 +19,7 @@ func bankWorker(t *testing.T, f file) *worker.Worker {
 }
 
 func TestGiveUp(t *testing.T) {
+	t.Parallel()
 	f := filled(t, 1)
 	ctx := t.Context()
 	w := bankWorker(t, f)
@@ -50,6 +51,7 @@ func TestGiveUp(t *testing.T) {
 }
 
 func TestTraceHidesWhatCodeReturned(t *testing.T) {
+	t.Parallel()
 	const secret = "DE89370400440532013000"
 	f := filled(t, 0)
 	ctx := t.Context()
@@ -67,6 +69,7 @@ func TestTraceHidesWhatCodeReturned(t *testing.T) {
 
 // The job's payments are done, but a search for given-up jobs is not about those.
 func TestGivenUpJobsAreCountedAsLabeled(t *testing.T) {
+	t.Parallel()
 	eachOffice(t, func(t *testing.T, o office) {
 		err := o.Job(t.Context(), "order", func(ctx context.Context, j *worker.Job) error {
 			_, first := j.Do(ctx, "pay", intent.POST("bank", "/", nil))

@@ -18,6 +18,7 @@ import (
 
 // Services quote the requests that they refuse, so their messages are hidden along with payloads.
 func TestServiceMessageIsHidden(t *testing.T) {
+	t.Parallel()
 	const iban = "DE89370400440532013000"
 	f := filled(t, 0)
 	ctx := t.Context()

@@ -23,6 +23,7 @@ import (
 
 // A body without named fields is exported as it is.
 func TestExportRequest(t *testing.T) {
+	t.Parallel()
 	f := filled(t, 0)
 	ctx := t.Context()
 	lose := func(context.Context, receipt.Request) (*receipt.Receipt, error) { return nil, io.EOF }
@@ -73,6 +74,7 @@ func (l cutOff) Heartbeat(ctx context.Context, me store.Incarnation) ([]store.In
 
 // Between its actions, a job is in progress for as long as the process that runs it is alive.
 func TestListRunningJob(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		f := filled(t, 0)
 		ctx := t.Context()
@@ -120,6 +122,7 @@ func TestListRunningJob(t *testing.T) {
 
 // However many holds there are, each group shows some jobs, and how to see the others.
 func TestListManyHolds(t *testing.T) {
+	t.Parallel()
 	f := filled(t, 300)
 	out := f.run(t.Context(), exitAttention, "list")
 	for _, job := range []string{"invoice-0 ", "notice-1 ", "order-2 ", "parcel-3 ", "entry-4 "} {

@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/signal"
 	"regexp"
+	"runtime/debug"
 	"strings"
 	"syscall"
 	"testing"
@@ -20,12 +21,15 @@ import (
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
 	_ "github.com/intentlog/intentlog/internal/test/quiet"
+	"github.com/intentlog/intentlog/internal/test/testenv"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store/sqlitestore"
 	"github.com/intentlog/intentlog/worker"
 )
 
 func TestMain(m *testing.M) {
+	debug.SetGCPercent(400) // the heap is small, so the collector would run all the time
+	testenv.SetParallel(16) // dry runs and pauses wait for a second or two
 	testscript.Main(m, map[string]func(){"intentctl": main, "billing": billing, "invoicing": invoicing})
 }
 
@@ -128,6 +132,7 @@ func note(file, line string) {
 }
 
 func TestExitStatus(t *testing.T) {
+	t.Parallel()
 	ctl := func(args ...string) int {
 		return int(run(t.Context(), args, io.Discard, io.Discard))
 	}

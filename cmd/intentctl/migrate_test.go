@@ -20,6 +20,7 @@ import (
 )
 
 func TestMigrateWithoutServer(t *testing.T) {
+	t.Parallel()
 	var out strings.Builder
 	dir := filepath.Join(t.TempDir(), "new")
 	require.Equal(t, exitOK, run(t.Context(), []string{"migrate", "--print", "--role", "shop"}, &out, &out))
@@ -33,6 +34,7 @@ func TestMigrateWithoutServer(t *testing.T) {
 
 // Atlas applies the files that sort after the last one that it has applied.
 func TestMigrateAfterFileWithoutName(t *testing.T) {
+	t.Parallel()
 	for _, theirs := range []string{"20260101120000.sql", "20991231235959.sql", "0007.sql"} {
 		dir := t.TempDir()
 		for _, name := range []string{theirs, "atlas.sum"} {
@@ -153,6 +155,7 @@ func TestMigrateOldFolder(t *testing.T) {
 }
 
 func TestMigrateSQLite(t *testing.T) {
+	t.Parallel()
 	path := filepath.Join(t.TempDir(), "log.db")
 	require.Contains(t, runAt(t, path, exitFailure, "migrate"), "log not found")
 	require.NoFileExists(t, path)
@@ -185,6 +188,7 @@ func formatOf(t *testing.T, path string) (version int) {
 
 // The release that is running reads only format 2.
 func TestCommandsThatUpgradeSQLite(t *testing.T) {
+	t.Parallel()
 	const release, by = "commits/2ba59580", " --by ada --why unwanted"
 	path := oldSQLite(t, release)
 	for _, command := range []string{

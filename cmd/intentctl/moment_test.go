@@ -11,6 +11,7 @@ import (
 
 // The fake clock starts at 2000-01-01 00:00 UTC. The bad release runs from 01:00 to 02:00.
 func TestSelectByActionAndTime(t *testing.T) {
+	t.Parallel()
 	withMailer(t, func(t *testing.T, m *mailer) {
 		m.enqueueAs("invoice", "before")
 		m.enqueueAs("welcome", "behind")
@@ -44,6 +45,7 @@ func TestSelectByActionAndTime(t *testing.T) {
 }
 
 func TestAgeCountsFromDryRun(t *testing.T) {
+	t.Parallel()
 	withMailer(t, func(t *testing.T, m *mailer) {
 		m.enqueue("right", 1, "mail")
 		time.Sleep(time.Hour)
@@ -55,6 +57,7 @@ func TestAgeCountsFromDryRun(t *testing.T) {
 }
 
 func TestMistakesInSelection(t *testing.T) {
+	t.Parallel()
 	withMailer(t, func(t *testing.T, m *mailer) {
 		m.send(nil, m.enqueue("news", 1, "mail")...)
 		for flags, want := range map[string]string{

@@ -25,6 +25,7 @@ import (
 // During a rolling upgrade, this version meets jobs that it can't read. Nothing may call them
 // damaged, because the runbook for damage ends with deleting the job.
 func TestJobOfNewerVersion(t *testing.T) {
+	t.Parallel()
 	for name, event := range map[string]store.Event{
 		"request_format": {Type: store.ActionRequested, Detail: "intentlog/2 POST bank /\n\n"},
 		"body_encoding":  {Type: store.ActionRequested, Detail: "intentlog/1 POST bank /\nintentlog-body: zstd\n\n"},

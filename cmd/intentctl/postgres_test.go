@@ -27,6 +27,7 @@ import (
 
 // Nobody receives the errors of a store's background work, so the proxy must pass on what it logs.
 func TestProxyShowsStoreLog(t *testing.T) {
+	t.Parallel()
 	url := pgtest.Run(t, nil).URL("postgres")
 	require.NotContains(t, runAt(t, url, exitOK, "migrate")+runAt(t, url, exitOK, "list"), "level=")
 	require.Contains(t, runAt(t, url, exitFailure, "proxy", "missing.json"), `level=WARN msg="log is on one server"`)
@@ -35,6 +36,7 @@ func TestProxyShowsStoreLog(t *testing.T) {
 // Some poolers accept any startup parameter, and apply none. This one has a single session, which
 // intentctl shares with the program's own queries. The URL has the limit of a small plan.
 func TestThroughPooler(t *testing.T) {
+	t.Parallel()
 	ctx := t.Context()
 	pooler := pgtest.Run(t, nil).BouncerWith(t, "default_pool_size = 1\nignore_startup_parameters = "+
 		"synchronous_commit, client_min_messages, lock_timeout, plan_cache_mode, enable_seqscan, enable_bitmapscan, "+
@@ -66,6 +68,7 @@ func TestThroughPooler(t *testing.T) {
 }
 
 func TestOtherDefaultIsolation(t *testing.T) {
+	t.Parallel()
 	url := pgtest.Run(t, &pgtest.Options{Conf: []string{"default_transaction_isolation = serializable"}}).URL("postgres")
 	runAt(t, url, exitOK, "migrate")
 

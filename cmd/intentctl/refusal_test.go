@@ -14,6 +14,7 @@ import (
 // Whatever state a job is in, each command that refuses it names a command that works. Running
 // that command ends the job, so that it can be deleted.
 func TestRefusalsNameCommandThatWorks(t *testing.T) {
+	t.Parallel()
 	const by = " --by ada --why checked"
 	ctx := t.Context()
 	f := filled(t, 1)

@@ -20,6 +20,7 @@ import (
 // While the operators look at the service, a retry under a valid key is paid, and its response is
 // lost. Each way of rejecting has a job of its own, and follows the advice that it gets.
 func TestRejectAfterRetryUnderKey(t *testing.T) {
+	t.Parallel()
 	eachOffice(t, func(t *testing.T, o office) {
 		jobs := []string{"by-hold", "by-name", "by-filter", "on-page", "in-list", "ticked", "confirmed"}
 		sends := map[string]*atomic.Int32{}

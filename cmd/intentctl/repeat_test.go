@@ -21,6 +21,7 @@ func (f file) holdOf(job string) string {
 }
 
 func TestRepeatedDecisionByName(t *testing.T) {
+	t.Parallel()
 	for _, command := range []string{"confirm order-0", "reject order-0", "retry order-0", "retry order-0/mail"} {
 		withMailer(t, func(t *testing.T, m *mailer) {
 			orders := m.enqueue("order", 1, "mail")
@@ -43,6 +44,7 @@ func TestRepeatedDecisionByName(t *testing.T) {
 }
 
 func TestRepeatedDecisionByHoldID(t *testing.T) {
+	t.Parallel()
 	withMailer(t, func(t *testing.T, m *mailer) {
 		orders := m.enqueue("order", 1, "mail")
 		m.enqueueAs("second", orders...)
@@ -63,6 +65,7 @@ func TestRepeatedDecisionByHoldID(t *testing.T) {
 
 // A decision under one name doesn't burden the others.
 func TestBareNameAfterOtherDecisions(t *testing.T) {
+	t.Parallel()
 	const signature = " --by ada --why statement"
 	withMailer(t, func(t *testing.T, m *mailer) {
 		orders := m.enqueue("order", 2, "mail")
@@ -80,6 +83,7 @@ func TestBareNameAfterOtherDecisions(t *testing.T) {
 
 // The first run was killed before it had saved its last decision.
 func TestRepeatedCommandAfterKill(t *testing.T) {
+	t.Parallel()
 	retry := func(names []string) string { return "retry " + strings.Join(names, " ") + " --by ada --why statement" }
 	withMailer(t, func(t *testing.T, m *mailer) {
 		orders := m.enqueue("order", 9, "mail")
@@ -100,6 +104,7 @@ func TestRepeatedCommandAfterKill(t *testing.T) {
 }
 
 func TestRepeatedCancel(t *testing.T) {
+	t.Parallel()
 	const cancel = "cancel order-0 --by ada --why withdrawn"
 	withMailer(t, func(t *testing.T, m *mailer) {
 		orders := m.enqueue("order", 1, "mail")
@@ -116,6 +121,7 @@ func TestRepeatedCancel(t *testing.T) {
 
 // All of a job's requests are put on hold at once, so the second is older than the dry run.
 func TestRepeatedBulkDecisionAfterRestore(t *testing.T) {
+	t.Parallel()
 	for _, decision := range []string{"confirm", "reject"} {
 		withMailer(t, func(t *testing.T, m *mailer) {
 			m.enqueueAs("credit", m.enqueue("order", 2, "mail")...)

@@ -7,6 +7,7 @@ import (
 )
 
 func TestReportPastedFromEmail(t *testing.T) {
+	t.Parallel()
 	o := officeOnSQLite(t)
 	o.do("invoice-1", "payout", "bank", "/accept", "Ann")
 	o.run(exitOK, "report", "Failed", "invoice-1", "--by", "ada", "--message", "\ufeffaccount\r\nclosed\r")

@@ -117,8 +117,10 @@ func (l lossyLog) use(t *testing.T, program func(store.WorkerStore)) {
 
 // The log loses ten whole jobs, which leaves nothing of them to put on hold.
 func TestRestoredWarnsOfMissingJobs(t *testing.T) {
+	t.Parallel()
 	for name, newLog := range map[string]func(*testing.T) lossyLog{"SQLite": lossySQLite, "PostgreSQL": lossyPostgres, "Fluss": lossyFluss} {
 		t.Run(name, func(t *testing.T) {
+			t.Parallel()
 			ctx := t.Context()
 			log := newLog(t)
 			charges := map[string]int{}
@@ -183,11 +185,13 @@ func TestRestoredWarnsOfMissingJobs(t *testing.T) {
 }
 
 func TestRestoredEmptyLog(t *testing.T) {
+	t.Parallel()
 	require.Contains(t, filled(t, 0).run(t.Context(), exitOK, "restored"), "No event has survived")
 }
 
 // Only the search for the last event reads ended jobs, and the repair doesn't depend on it.
 func TestRestoredDespiteDamagedEndedJob(t *testing.T) {
+	t.Parallel()
 	ctx := t.Context()
 	f := filled(t, 0)
 	_, err := workerSending(t, f, func(receipt.Request) error { return nil }).Do(ctx, "order", "charge", orderCharge)

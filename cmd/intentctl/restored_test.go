@@ -31,6 +31,7 @@ import (
 // A job charges, and then pays out, at a bank without idempotency keys. A copy of the log that has
 // only the charge is restored, and an operator follows the runbook before any worker starts.
 func TestRestoreRunbook(t *testing.T) {
+	t.Parallel()
 	for state, command := range map[string]string{
 		"enqueued":  `confirm order/\S+`,
 		"in_flight": `confirm order/\S+`,
@@ -81,6 +82,7 @@ func TestRestoreRunbook(t *testing.T) {
 }
 
 func TestBackupShowsItsMark(t *testing.T) {
+	t.Parallel()
 	ctx := t.Context()
 	f := backupWithCharge(t, "confirmed")
 	overview := func() string {
@@ -105,6 +107,7 @@ func TestBackupShowsItsMark(t *testing.T) {
 
 // The program's OnOutcome enqueues the payout, which the restored log doesn't have yet.
 func TestRestoreRunbookWithOnOutcome(t *testing.T) {
+	t.Parallel()
 	ctx := t.Context()
 	f := filled(t, 0)
 	payOut := func(ctx context.Context, tx *sql.Tx, o store.Outcome) error {
@@ -137,6 +140,7 @@ func TestRestoreRunbookWithOnOutcome(t *testing.T) {
 // The restored log has only the charge of an order that has also been paid out, and no Worker.Job
 // ran it.
 func TestGiveUpAfterRestore(t *testing.T) {
+	t.Parallel()
 	for _, api := range []string{"Record", "Do"} {
 		t.Run(api, func(t *testing.T) {
 			ctx := t.Context()

@@ -29,6 +29,7 @@ import (
 // any later time, and any number of times. No decision may land on something that its author didn't
 // see, and every answer must be true.
 func TestDecisionsAtRandom(t *testing.T) {
+	// This keeps a CPU busy, so in parallel it would only delay the tests that run in real time.
 	seen := map[string]int{}
 	for seed := range testenv.Sample(t, uint64(40)) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {

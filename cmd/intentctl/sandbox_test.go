@@ -53,6 +53,7 @@ func (f file) page(path string) string {
 const duplicate = `twice|duplicate\b`
 
 func TestRequestsOfSandbox(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		f := filled(t, 0)
 		f.charge(sandboxHost, http.StatusTooManyRequests, "trial", "real")
@@ -75,6 +76,7 @@ func TestRequestsOfSandbox(t *testing.T) {
 }
 
 func TestSandboxAmongUnknownTargets(t *testing.T) {
+	t.Parallel()
 	f := filled(t, 0)
 	f.charge(sandboxHost, http.StatusTooManyRequests, "trial")
 	f.charge(liveHost, http.StatusCreated, "trial")
@@ -89,6 +91,7 @@ func TestSandboxAmongUnknownTargets(t *testing.T) {
 
 // The hold for the review says nothing of the sandbox.
 func TestReviewOfSandboxRequest(t *testing.T) {
+	t.Parallel()
 	f := filled(t, 0)
 	f.charge(sandboxHost, http.StatusBadRequest, "real")
 	f.charge(liveHost, http.StatusCreated, "real")
@@ -103,6 +106,7 @@ func TestReviewOfSandboxRequest(t *testing.T) {
 }
 
 func TestRetryOfUnsentRequestIsNoDuplicate(t *testing.T) {
+	t.Parallel()
 	for _, result := range []error{receipt.ErrUnprocessed, receipt.ReasonUnreachable, receipt.ReasonAuth, receipt.ReasonMissingCredentials} {
 		withMailer(t, func(t *testing.T, m *mailer) {
 			m.send(errors.Join(result, receipt.ErrUnprocessed), m.enqueue("order", 1, "mail")...)

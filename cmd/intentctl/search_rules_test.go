@@ -50,6 +50,7 @@ func (o office) expectSearch(t *testing.T, text string, found, near []string) {
 }
 
 func TestSearchAmounts(t *testing.T) {
+	t.Parallel()
 	eachOffice(t, func(t *testing.T, o office) {
 		for job, amount := range map[string]string{
 			"half": "1250.5", "round": "1250", "small": "19.9", "text": `"19.90"`, "cents": "1990", "unit": "1.25", "longer": "1250.55",
@@ -70,6 +71,7 @@ func TestSearchAmounts(t *testing.T) {
 }
 
 func TestSearchRanksDigitsLast(t *testing.T) {
+	t.Parallel()
 	eachOffice(t, func(t *testing.T, o office) {
 		o.post("invoice-20817", "pay", "/", `{"amount":1799}`)
 		o.post("regrouped", "pay", "/lose", `{"amount":208.17}`)
@@ -86,6 +88,7 @@ func TestSearchRanksDigitsLast(t *testing.T) {
 }
 
 func TestSearchFieldNames(t *testing.T) {
+	t.Parallel()
 	eachOffice(t, func(t *testing.T, o office) {
 		o.post("named", "pay", "/", `{"invoice":"41007"}`)
 		o.post("nested", "pay", "/", `{"lines":[{"invoiceNo":"52008"}]}`)
@@ -100,6 +103,7 @@ func TestSearchFieldNames(t *testing.T) {
 }
 
 func TestSearchLeadingZeros(t *testing.T) {
+	t.Parallel()
 	eachOffice(t, func(t *testing.T, o office) {
 		o.post("phone", "pay", "/", `{"to":"+447700900123"}`)
 		o.post("short", "pay", "/", `{"to":"7654321"}`)
@@ -111,6 +115,7 @@ func TestSearchLeadingZeros(t *testing.T) {
 }
 
 func TestSearchNearMisses(t *testing.T) {
+	t.Parallel()
 	eachOffice(t, func(t *testing.T, o office) {
 		o.post("invoice-20817", "pay", "/", `{"to":"Okafor Trading"}`)
 		o.post("amount", "pay", "/lose", `{"amount":208.17,"to":"Okafor"}`)
@@ -141,6 +146,7 @@ func TestSearchNearMisses(t *testing.T) {
 }
 
 func TestDecisionIsFoundByItsOwnWords(t *testing.T) {
+	t.Parallel()
 	eachOffice(t, func(t *testing.T, o office) {
 		o.post("twice", "pay", "/lose", `{"to":"Okafor"}`)
 		o.run(exitOK, "retry", "twice", "--by", "ines", "--why", "not on the statement")
@@ -171,6 +177,7 @@ func TestDecisionIsFoundByItsOwnWords(t *testing.T) {
 }
 
 func TestGiveUpIsFoundByItsOwnWords(t *testing.T) {
+	t.Parallel()
 	eachOffice(t, func(t *testing.T, o office) {
 		require.Error(t, o.Job(t.Context(), "order", func(ctx context.Context, j *worker.Job) error {
 			_, err := j.Do(ctx, "pay", intent.POST("bank", "/lose", []byte(`{"to":"Okafor"}`)))
@@ -195,6 +202,7 @@ func TestGiveUpIsFoundByItsOwnWords(t *testing.T) {
 }
 
 func TestLabelNeverHidesNumber(t *testing.T) {
+	t.Parallel()
 	eachOffice(t, func(t *testing.T, o office) {
 		o.post("euros", "pay", "/", `{"amount":1250.5,"currency":"EUR"}`)
 		o.post("dollars", "pay", "/", `{"amount":99.9,"currency":"USD","invoice":"20818","ref":"FT27008K4Q9Z"}`)
@@ -220,6 +228,7 @@ func TestLabelNeverHidesNumber(t *testing.T) {
 }
 
 func TestSearchSaysThatJobsAreErased(t *testing.T) {
+	t.Parallel()
 	const note = "Some jobs are erased, and can be found only by ID or reference."
 	eachErasable(t, func(t *testing.T, e *erasable) {
 		e.book("paid", "/invoices")
@@ -233,6 +242,7 @@ func TestSearchSaysThatJobsAreErased(t *testing.T) {
 }
 
 func TestExportMarksCutFields(t *testing.T) {
+	t.Parallel()
 	eachOffice(t, func(t *testing.T, o office) {
 		o.post("long", "pay", "/", `{"lines":[`+strings.Repeat("1,", 42)+`1]}`)
 		o.post("short", "pay", "/", `{"lines":[`+strings.Repeat("1,", 39)+`1]}`)
@@ -245,7 +255,6 @@ func TestExportMarksCutFields(t *testing.T) {
 func TestBulkIsWhatWasDecidedTogether(t *testing.T) {
 	t.Parallel()
 	eachOffice(t, func(t *testing.T, o office) {
-		t.Parallel()
 		decide := func(by string, jobs ...string) {
 			for _, job := range jobs {
 				o.post(job, "pay", "/lose", `{"note":"checked"}`)

@@ -38,6 +38,7 @@ func (o office) page(address string) string {
 }
 
 func TestSearchFindsOnlyValues(t *testing.T) {
+	t.Parallel()
 	eachOffice(t, func(t *testing.T, o office) {
 		for _, n := range []int{1, 11, 110, 111, 211} {
 			o.post(fmt.Sprint("transfer-", strings.Repeat("x", n%7), string(rune('a'+n%26))), fmt.Sprint("tr_", n), "/echo", `{"created":1799000000}`)
@@ -79,6 +80,7 @@ func TestSearchFindsOnlyValues(t *testing.T) {
 }
 
 func TestDecisionsInPeriod(t *testing.T) {
+	t.Parallel()
 	eachOffice(t, func(t *testing.T, o office) {
 		now := func() string {
 			time.Sleep(1100 * time.Millisecond) // A commit time can be a second early.
@@ -104,6 +106,7 @@ func TestDecisionsInPeriod(t *testing.T) {
 }
 
 func TestGuessedColumns(t *testing.T) {
+	t.Parallel()
 	eachOffice(t, func(t *testing.T, o office) {
 		o.post("clear", "pay", "/lose", `{"amount_fee":15,"amount_net":9000,"debtor":{"name":"Us"},"creditor":{"name":"Nordwind"}}`)
 		o.post("unclear", "pay", "/lose", `{"lines":[{"amount":1},{"amount":99000}],"payer":{"name":"Us"},"payee":{"name":"Them"}}`)
@@ -115,6 +118,7 @@ func TestGuessedColumns(t *testing.T) {
 }
 
 func TestSpreadsheetKeepsIDs(t *testing.T) {
+	t.Parallel()
 	o := officeOnSQLite(t)
 	marked := []string{"12-3", "MAR-01", "1/2", "007", "1e5", "10:30", "2026-12-28", "1.50", "TRUE", "3-Okt"}
 	for _, id := range append(marked, "INV-123", "market-1") {
@@ -139,6 +143,7 @@ func TestSpreadsheetKeepsIDs(t *testing.T) {
 }
 
 func TestErasedRequestSaysSo(t *testing.T) {
+	t.Parallel()
 	eachErasable(t, func(t *testing.T, e *erasable) {
 		e.book("paid", "/invoices")
 		e.age()
@@ -159,6 +164,7 @@ func (s slowScan) Scan(ctx context.Context, all bool, fn func(store.History) err
 }
 
 func TestSearchOutOfTimeFails(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		log := memstore.New(nil)
 		require.NoError(t, holds.Fill(t.Context(), log, 5))

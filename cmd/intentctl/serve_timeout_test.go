@@ -13,6 +13,7 @@ import (
 )
 
 func TestServeClosesStalledConnections(t *testing.T) {
+	t.Parallel()
 	for name, row := range map[string]struct {
 		request string
 		limit   time.Duration

@@ -38,6 +38,7 @@ func (f file) crash(job string) {
 }
 
 func TestCancelStopsJob(t *testing.T) {
+	t.Parallel()
 	withMailer(t, func(t *testing.T, m *mailer) {
 		jobs := m.enqueue("order", 1, "post")
 		m.enqueueAs("paid", jobs...)
@@ -65,6 +66,7 @@ func TestCancelStopsJob(t *testing.T) {
 }
 
 func TestCancelJobBehindPendingRequest(t *testing.T) {
+	t.Parallel()
 	o := officeOnSQLite(t)
 	o.do("order", "pay", "bank", "/accept", "Ann")
 	o.enqueue("order", "paid", "mail", "Ann")
@@ -72,6 +74,7 @@ func TestCancelJobBehindPendingRequest(t *testing.T) {
 }
 
 func TestStopIsDescribedOnce(t *testing.T) {
+	t.Parallel()
 	for name, prepare := range map[string]func(*mailer){
 		"held":    func(m *mailer) { m.send(io.ErrUnexpectedEOF, m.enqueue("order", 1, "mail")...) },
 		"crashed": func(m *mailer) { m.crash("order-0") },
@@ -109,6 +112,7 @@ func TestStopIsDescribedOnce(t *testing.T) {
 
 // The stop keeps the hold that the report has opened.
 func TestStopAfterReport(t *testing.T) {
+	t.Parallel()
 	withMailer(t, func(t *testing.T, m *mailer) {
 		m.send(io.ErrUnexpectedEOF, m.enqueue("order", 1, "mail")...)
 		m.ok("retry order-0" + asAda)
@@ -121,6 +125,7 @@ func TestStopAfterReport(t *testing.T) {
 }
 
 func TestDecideAfterStop(t *testing.T) {
+	t.Parallel()
 	for verdict, state := range map[string]string{"confirm": "Done", "reject": "Rejected"} {
 		for _, isChecked := range []bool{false, true} {
 			withMailer(t, func(t *testing.T, m *mailer) {
@@ -142,6 +147,7 @@ func TestDecideAfterStop(t *testing.T) {
 
 // A lookup has ended the stopped request, and the operator hasn't seen the next one.
 func TestDecisionAfterStopSparesNextRequest(t *testing.T) {
+	t.Parallel()
 	withMailer(t, func(t *testing.T, m *mailer) {
 		jobs := m.enqueue("order", 1, "post")
 		m.enqueueAs("paid", jobs...)
@@ -154,6 +160,7 @@ func TestDecisionAfterStopSparesNextRequest(t *testing.T) {
 }
 
 func TestUndoStop(t *testing.T) {
+	t.Parallel()
 	withMailer(t, func(t *testing.T, m *mailer) {
 		jobs := m.enqueue("wrong", 2, "mail")
 		m.send(io.ErrUnexpectedEOF, jobs...)
@@ -185,6 +192,7 @@ func TestUndoStop(t *testing.T) {
 }
 
 func TestCancelStopsWhatWasSentAfterDryRun(t *testing.T) {
+	t.Parallel()
 	withMailer(t, func(t *testing.T, m *mailer) {
 		jobs := m.enqueue("order", 3, "mail")
 		dryRun := m.ok("cancel --target mail")
@@ -195,6 +203,7 @@ func TestCancelStopsWhatWasSentAfterDryRun(t *testing.T) {
 
 // More requests have lost their worker than the command writes at once.
 func TestCancelAfterWorkerWasKilled(t *testing.T) {
+	// This keeps a CPU busy, so in parallel it would only delay the tests that run in real time.
 	withMailer(t, func(t *testing.T, m *mailer) {
 		for i := range 260 {
 			m.crash(fmt.Sprint("lost-", i))

@@ -137,11 +137,16 @@ func Sample[N ~int | ~int64 | ~uint64](tb testing.TB, n N) N {
 // IOBound runs tests that mostly wait for a disk, a server or a timeout. It is meant for TestMain,
 // and raises the default of the flag -parallel to n on machines with fewer CPUs.
 func IOBound(m *testing.M, n int) {
+	SetParallel(n)
+	m.Run()
+}
+
+// SetParallel is like [IOBound], for a TestMain that runs the tests in another way.
+func SetParallel(n int) {
 	// m.Run parses the command line later.
 	if err := flag.Set("test.parallel", strconv.Itoa(max(n, runtime.GOMAXPROCS(0)))); err != nil {
 		panic(err)
 	}
-	m.Run()
 }
 
 // RaceDetector reports whether the test binary was built with -race.
