@@ -15,6 +15,7 @@ import (
 )
 
 func TestFormNamesLaterRequests(t *testing.T) {
+	t.Parallel()
 	withBank(t, func(t *testing.T, b *bank) {
 		b.enqueue("old", "bank", "payout")
 		time.Sleep(time.Hour)
@@ -44,6 +45,7 @@ func TestFormNamesLaterRequests(t *testing.T) {
 
 // The whole list has no later requests, but the row that the operator has ticked does.
 func TestSelectedRowsReleaseLaterRequest(t *testing.T) {
+	t.Parallel()
 	withBank(t, func(t *testing.T, b *bank) {
 		b.enqueue("j", "bank", "payout", "paid")
 		_, page := b.ask("/job?id=j", nil)
@@ -70,6 +72,7 @@ func (l arriving) Count(ctx context.Context, f store.Filter) ([]store.Group, err
 }
 
 func TestDecideListWhileHoldsArrive(t *testing.T) {
+	t.Parallel()
 	withBank(t, func(t *testing.T, b *bank) {
 		jobs := 0
 		arrive := func() {
@@ -87,6 +90,7 @@ func TestDecideListWhileHoldsArrive(t *testing.T) {
 }
 
 func TestLongListIsCountedBeforeItIsDecided(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		d := filled(t, 0)
 		require.NoError(t, holds.Outage(t.Context(), d.log, 5001))

@@ -96,6 +96,7 @@ func (r *review) check(w *worker.Worker, hidePayloads bool) (notice, page string
 
 // The page keeps its old "no record", which an operator must not take for the result of this check.
 func TestCheckReportsFailedLookup(t *testing.T) {
+	t.Parallel()
 	for name, row := range map[string]struct {
 		status       int32
 		expires      bool
@@ -130,6 +131,7 @@ func TestCheckReportsFailedLookup(t *testing.T) {
 }
 
 func TestCheckReportsThatNobodyAsked(t *testing.T) {
+	t.Parallel()
 	for want, open := range map[string]func(*review) *worker.Worker{
 		"This check failed: unknown target": func(r *review) *worker.Worker { return r.open(nil) },
 		"The service was not asked": func(r *review) *worker.Worker {
@@ -152,6 +154,7 @@ func TestCheckReportsThatNobodyAsked(t *testing.T) {
 
 // A refusal keeps its own message, whatever the lookup says.
 func TestCheckReportsLookupThatSettlesNothing(t *testing.T) {
+	t.Parallel()
 	for want, err := range map[string]error{
 		"This check could not tell what happened: too many pages": fmt.Errorf("too many pages: %w", receipt.ReasonNoLookup),
 		"The service is still processing the request.":            receipt.ErrInFlight,
@@ -175,6 +178,7 @@ func TestCheckReportsLookupThatSettlesNothing(t *testing.T) {
 
 // The service has asked for a long wait, so "Try now" sends nothing.
 func TestCheckDuringRetryAfter(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		r := &review{t: t, log: memstore.New(nil)}
 		w := r.open(intentlog.Targets{"desk": {Send: func(context.Context, receipt.Request) (*receipt.Receipt, error) {
@@ -191,6 +195,7 @@ func TestCheckDuringRetryAfter(t *testing.T) {
 
 // Without a lookup, a check of a service with idempotency keys is a retry.
 func TestCheckThatRetries(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		r := &review{t: t, log: memstore.New(nil)}
 		w := r.open(intentlog.Targets{"cards": {

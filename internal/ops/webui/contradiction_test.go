@@ -10,6 +10,7 @@ import (
 )
 
 func TestCloseContradictions(t *testing.T) {
+	t.Parallel()
 	ctx := t.Context()
 	w, _ := losing(t)
 	require.NoError(t, holds.Contradicted(ctx, w.Log(), "stands"))
@@ -40,6 +41,7 @@ func TestCloseContradictions(t *testing.T) {
 }
 
 func TestCloseDuplicatesInBulk(t *testing.T) {
+	t.Parallel()
 	w, _ := losing(t)
 	require.NoError(t, holds.Duplicate(t.Context(), w.Log(), "twice"))
 
@@ -55,6 +57,7 @@ func TestCloseDuplicatesInBulk(t *testing.T) {
 // An action with a duplicate took effect at least once, so the advice to do it by hand doesn't
 // apply.
 func TestAdviceAfterClosingDuplicates(t *testing.T) {
+	t.Parallel()
 	w, _ := losing(t)
 	for _, job := range []string{"twice-1", "twice-2", "twice-3", "twice-4"} {
 		require.NoError(t, holds.Duplicate(t.Context(), w.Log(), job))

@@ -65,6 +65,7 @@ func losing(t *testing.T) (*worker.Worker, func(target, job, name string)) {
 }
 
 func TestDecideReference(t *testing.T) {
+	t.Parallel()
 	w, hold := losing(t)
 	hold("bank", "j", "pay")
 	_, page := ask(t, w, "/job?id=j", nil)
@@ -86,6 +87,7 @@ func TestDecideReference(t *testing.T) {
 
 // A late decision about one request is not offered for the job's next request.
 func TestDecideJobMovedOn(t *testing.T) {
+	t.Parallel()
 	w, hold := losing(t)
 	hold("bank", "j", "pay")
 	_, page := ask(t, w, "/job?id=j", nil)
@@ -98,6 +100,7 @@ func TestDecideJobMovedOn(t *testing.T) {
 }
 
 func TestDecideRiskOnLaterPage(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		w, hold := losing(t)
 		for i := range 100 {
@@ -114,6 +117,7 @@ func TestDecideRiskOnLaterPage(t *testing.T) {
 }
 
 func TestDecideSecondPage(t *testing.T) {
+	t.Parallel()
 	d := filled(t, 110)
 	_, page := ask(t, d, "/list", nil)
 	_, page = ask(t, d, "/"+regexp.MustCompile(`list\?after=[^"]+`).FindString(page), nil)
@@ -136,6 +140,7 @@ func (u unreliable) Append(ctx context.Context, job string, after store.Head, ev
 }
 
 func TestDecideManyFails(t *testing.T) {
+	t.Parallel()
 	d := filled(t, 100)
 	d.log = unreliable{d.log}
 	_, body := ask(t, d, "/decide", all(url.Values{"decision": {"confirm"}, "why": {"on the statement"}}))
@@ -144,6 +149,7 @@ func TestDecideManyFails(t *testing.T) {
 }
 
 func TestDecideMany(t *testing.T) {
+	t.Parallel()
 	decision := url.Values{"decision": {"confirm"}, "why": {"on the statement"}}
 	d := filled(t, 100)
 	for missing, want := range map[string]string{"decision": "Choose what happened.", "why": "Say what you saw", "count": "Type that number"} {
@@ -161,6 +167,7 @@ func TestDecideMany(t *testing.T) {
 
 // A bulk decision applies only to the holds that the list showed.
 func TestListForm(t *testing.T) {
+	t.Parallel()
 	d := filled(t, 300)
 	_, page := ask(t, d, "/list?target=bank&older=24h0m0s", nil)
 	form := formOf(page, "scope", "all", "decision", "reject")
@@ -176,6 +183,7 @@ func TestListForm(t *testing.T) {
 
 // A check needs no count and no reason. It leaves out the holds that need a decision.
 func TestCheck(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		d := filled(t, 10)
 		due := func() int {
@@ -197,6 +205,7 @@ func TestCheck(t *testing.T) {
 }
 
 func TestCancel(t *testing.T) {
+	t.Parallel()
 	w, hold := losing(t)
 	for job, source := range map[string]host{"with-worker": w, "without": &bareLog{w.Log()}} {
 		hold("bank", job, "sent")
@@ -235,6 +244,7 @@ func TestCancel(t *testing.T) {
 
 // A request expires while the page is open.
 func TestRetryAfterExpiry(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		w, hold := losing(t)
 		in := intent.POST("bank", "/", nil)
@@ -257,6 +267,7 @@ func TestRetryAfterExpiry(t *testing.T) {
 }
 
 func TestDecideKeyExpiredMeanwhile(t *testing.T) {
+	t.Parallel()
 	for path, scope := range map[string]string{"/job?id=j": "", "/list": "selected"} {
 		synctest.Test(t, func(t *testing.T) {
 			w, hold := losing(t)
@@ -277,6 +288,7 @@ func TestDecideKeyExpiredMeanwhile(t *testing.T) {
 
 // A selected request is held again while the operator types.
 func TestDecideSelectionChanged(t *testing.T) {
+	t.Parallel()
 	w, hold := losing(t)
 	hold("bank", "j", "pay")
 	_, page := ask(t, w, "/list", nil)
@@ -307,6 +319,7 @@ func (l *flakyLog) View(ctx context.Context, job string) (store.History, error) 
 
 // A read that fails says nothing about a hold: it has neither changed nor been dealt with.
 func TestDecideWhileReadFails(t *testing.T) {
+	t.Parallel()
 	for _, row := range []struct{ page, post, scope string }{
 		{"/job?id=j", "/decide", ""},
 		{"/job?id=j", "/check", ""},
@@ -335,6 +348,7 @@ func TestDecideWhileReadFails(t *testing.T) {
 }
 
 func TestCheckSelectionChanged(t *testing.T) {
+	t.Parallel()
 	w, hold := losing(t)
 	hold("cards", "j", "pay")
 	_, page := ask(t, w, "/list", nil)

@@ -37,6 +37,7 @@ func recovering(next http.Handler) http.Handler {
 }
 
 func TestExportFails(t *testing.T) {
+	t.Parallel()
 	const lastLine = `(?s)Atelier Ferrand.*\nThis export is incomplete: unexpected EOF\n$`
 	d := filled(t, 10)
 	d.log = failsLate{d.log, func() {}}
@@ -91,6 +92,7 @@ func (c *compressor) Flush() {
 }
 
 func TestCompressedExport(t *testing.T) {
+	t.Parallel()
 	console := webui.Handler(filled(t, 10).log, nil, webui.Options{})
 	compressed := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		c := &compressor{ResponseWriter: w, gzip: gzip.NewWriter(w)}

@@ -19,6 +19,7 @@ func emails(t *testing.T, n int) *bareLog {
 }
 
 func TestRowsShowFailure(t *testing.T) {
+	t.Parallel()
 	d := emails(t, 31)
 	for _, path := range []string{"/", "/list", "/list?order=amount", "/find?text=welcome"} {
 		_, page := ask(t, d, path, nil)
@@ -28,6 +29,7 @@ func TestRowsShowFailure(t *testing.T) {
 }
 
 func TestDecideByFailure(t *testing.T) {
+	t.Parallel()
 	d := emails(t, 31)
 	_, page := ask(t, d, "/list", nil)
 	require.Contains(t, page, `<a href="list?failure=503">503</a> (26)`)
@@ -55,6 +57,7 @@ func TestDecideByFailure(t *testing.T) {
 // A decision about requests that failed in different ways is saved only once the operator has seen
 // that.
 func TestDecideMixedFailures(t *testing.T) {
+	t.Parallel()
 	// One page shows all of them.
 	d := emails(t, 31)
 	_, page := ask(t, d, "/list", nil)
@@ -74,6 +77,7 @@ func TestDecideMixedFailures(t *testing.T) {
 }
 
 func TestFailureSecondPage(t *testing.T) {
+	t.Parallel()
 	d := emails(t, 108)
 	_, page := ask(t, d, "/list?failure=503", nil)
 	_, page = ask(t, d, "/"+html.UnescapeString(regexp.MustCompile(`list\?after=[^"]+`).FindString(page)), nil)

@@ -21,6 +21,7 @@ import (
 
 // A bulk decision doesn't hide an earlier one, whether or not the store has an index.
 func TestFindDecisions(t *testing.T) {
+	t.Parallel()
 	file, err := sqlitestore.Open(t.Context(), filepath.Join(t.TempDir(), "log.db"), nil)
 	require.NoError(t, err)
 	defer file.Close()
@@ -59,6 +60,7 @@ func (s failsLate) Scan(ctx context.Context, all bool, fn func(store.History) er
 }
 
 func TestFindIncomplete(t *testing.T) {
+	t.Parallel()
 	d := filled(t, 2100)
 	res := httptest.NewRecorder()
 	early := ""

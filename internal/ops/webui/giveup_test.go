@@ -23,6 +23,7 @@ func leaveUnfinished(t *testing.T, w *worker.Worker, job string) error {
 }
 
 func TestGiveUp(t *testing.T) {
+	t.Parallel()
 	w, _ := losing(t)
 	for job, source := range map[string]host{"with-worker": w, "without": &bareLog{log: w.Log()}} {
 		require.Error(t, leaveUnfinished(t, w, job))
@@ -46,6 +47,7 @@ func TestGiveUp(t *testing.T) {
 }
 
 func TestGiveUpAfterJobContinued(t *testing.T) {
+	t.Parallel()
 	w, hold := losing(t)
 	require.Error(t, leaveUnfinished(t, w, "run"))
 	_, page := ask(t, w, "/job?id=run", nil)
@@ -57,6 +59,7 @@ func TestGiveUpAfterJobContinued(t *testing.T) {
 }
 
 func TestHidePayloadsHidesResult(t *testing.T) {
+	t.Parallel()
 	const secret = "DE89370400440532013000"
 	w, _ := losing(t)
 	_, err := worker.JobResult(t.Context(), w, "answered", func(context.Context, *worker.Job) (string, error) { return secret, nil })

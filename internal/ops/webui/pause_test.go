@@ -17,6 +17,7 @@ import (
 )
 
 func TestPauseAndResume(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		w, _ := losing(t)
 		require.NoError(t, w.Enqueue(t.Context(), "order", "charge", intent.POST("bank", "/", nil)))

@@ -104,6 +104,7 @@ func (b *bank) bobRetries(job string) {
 const preselected = `name="decision"[^>]* checked`
 
 func TestDecideTwice(t *testing.T) {
+	t.Parallel()
 	for _, decision := range []string{"retry", "confirm", "reject"} {
 		withBank(t, func(t *testing.T, b *bank) {
 			b.hold("j")
@@ -130,6 +131,7 @@ func TestDecideTwice(t *testing.T) {
 }
 
 func TestDecideTwiceWithChanges(t *testing.T) {
+	t.Parallel()
 	withBank(t, func(t *testing.T, b *bank) {
 		b.hold("j")
 		_, page := b.ask("/job?id=j", nil)
@@ -170,6 +172,7 @@ func (b *bank) during(form url.Values, other func()) (int, string) {
 }
 
 func TestDecideTwiceAtOnce(t *testing.T) {
+	t.Parallel()
 	for path, want := range map[string]string{"/job?id=j": "This decision was already saved.", "/list": "already saved for 1 request"} {
 		withBank(t, func(t *testing.T, b *bank) {
 			b.hold("j")
@@ -212,6 +215,7 @@ func (l *failingLog) View(ctx context.Context, job string) (store.History, error
 }
 
 func TestLogFailsAfterDecision(t *testing.T) {
+	t.Parallel()
 	withBank(t, func(t *testing.T, b *bank) {
 		b.hold("j")
 		_, page := b.ask("/job?id=j", nil)
@@ -234,6 +238,7 @@ func TestLogFailsAfterDecision(t *testing.T) {
 }
 
 func TestDecideAfterColleague(t *testing.T) {
+	t.Parallel()
 	for _, typo := range []string{"", "tx_7"} { // A retry takes no reference.
 		withBank(t, func(t *testing.T, b *bank) {
 			b.hold("j")
@@ -256,6 +261,7 @@ func TestDecideAfterColleague(t *testing.T) {
 
 // A worker has sent the request again, and nobody has decided anything.
 func TestTypoAfterNewHold(t *testing.T) {
+	t.Parallel()
 	withBank(t, func(t *testing.T, b *bank) {
 		b.enqueue("j", "post", "pay")
 		b.work("j")
@@ -273,6 +279,7 @@ func TestTypoAfterNewHold(t *testing.T) {
 }
 
 func TestWithdrawTwice(t *testing.T) {
+	t.Parallel()
 	for decision, verb := range map[string]string{"cancel/pay": "Canceled", "give-up": "Given up"} {
 		withBank(t, func(t *testing.T, b *bank) {
 			begin := func(job string) url.Values {
@@ -311,6 +318,7 @@ func TestWithdrawTwice(t *testing.T) {
 }
 
 func TestDecideAfterCancellation(t *testing.T) {
+	t.Parallel()
 	withBank(t, func(t *testing.T, b *bank) {
 		b.result = receipt.ErrUnprocessed
 		b.hold("j")
@@ -322,6 +330,7 @@ func TestDecideAfterCancellation(t *testing.T) {
 }
 
 func TestRefusalHidesProgramsError(t *testing.T) {
+	t.Parallel()
 	withBank(t, func(t *testing.T, b *bank) {
 		require.Error(t, b.worker.Job(t.Context(), "j", func(context.Context, *worker.Job) error { return io.EOF }))
 		_, page := b.ask("/job?id=j", nil)
@@ -333,6 +342,7 @@ func TestRefusalHidesProgramsError(t *testing.T) {
 }
 
 func TestDecideListTwice(t *testing.T) {
+	t.Parallel()
 	for _, scope := range []string{"all", "selected"} {
 		withBank(t, func(t *testing.T, b *bank) {
 			b.hold("j")
@@ -354,6 +364,7 @@ func TestDecideListTwice(t *testing.T) {
 }
 
 func TestListTypoAfterColleague(t *testing.T) {
+	t.Parallel()
 	withBank(t, func(t *testing.T, b *bank) {
 		b.hold("j", "k")
 		_, list := b.ask("/list", nil)
@@ -378,6 +389,7 @@ func TestListTypoAfterColleague(t *testing.T) {
 
 // The operator forgets to select anything. The list that comes back has the new hold's checkbox.
 func TestListSelectedAfterTypo(t *testing.T) {
+	t.Parallel()
 	withBank(t, func(t *testing.T, b *bank) {
 		b.hold("j")
 		_, page := b.ask("/list", nil)
@@ -396,6 +408,7 @@ func TestListSelectedAfterTypo(t *testing.T) {
 
 // Each of these changes is enough by itself to keep a decision from the new hold's checkbox.
 func TestListSelectedAfterTypoAndChange(t *testing.T) {
+	t.Parallel()
 	for name, change := range map[string]func(*bank){
 		"a colleague's retry": func(b *bank) { b.bobRetries("j") },
 		"a lost response":     func(b *bank) { b.result = io.ErrUnexpectedEOF },
@@ -429,6 +442,7 @@ func TestListSelectedAfterTypoAndChange(t *testing.T) {
 
 // A worker has merely renewed the hold, so its new checkbox counts in the list that comes back.
 func TestListSelectedAfterTypoDuringOutage(t *testing.T) {
+	t.Parallel()
 	withBank(t, func(t *testing.T, b *bank) {
 		b.result = receipt.ErrUnprocessed
 		b.hold("j")
@@ -445,6 +459,7 @@ func TestListSelectedAfterTypoDuringOutage(t *testing.T) {
 
 // A check carries no decision into the list that comes back, so all of that list's holds count.
 func TestListAfterFailedCheck(t *testing.T) {
+	t.Parallel()
 	withBank(t, func(t *testing.T, b *bank) {
 		b.hold("j")
 		_, page := b.ask("/list", nil)
@@ -459,6 +474,7 @@ func TestListAfterFailedCheck(t *testing.T) {
 }
 
 func TestListTypoAfterNewHold(t *testing.T) {
+	t.Parallel()
 	withBank(t, func(t *testing.T, b *bank) {
 		b.hold("j", "k")
 		_, page := b.ask("/list", nil)
@@ -473,6 +489,7 @@ func TestListTypoAfterNewHold(t *testing.T) {
 
 // After a restore, a job's next request is on hold as soon as the first has ended.
 func TestDecideListAfterRestore(t *testing.T) {
+	t.Parallel()
 	for how, want := range map[string]string{"decision": "already saved for 1 request", "report": "Reported as succeeded by bob"} {
 		withBank(t, func(t *testing.T, b *bank) {
 			b.enqueue("j", "bank", "pay", "credit")
@@ -503,6 +520,7 @@ func TestDecideListAfterRestore(t *testing.T) {
 // Workers renew the holds while the operator types. That matters only if a request may have
 // arrived, and it could be a second effect, or the one that a rejection denies.
 func TestDecideListDuringOutage(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		target, decision string
 		result           error
@@ -531,6 +549,7 @@ func TestDecideListDuringOutage(t *testing.T) {
 // The list showed a request that had never arrived. The hold's reason is still the same, but one
 // retry in between has lost its response.
 func TestDecideListAfterNewDoubt(t *testing.T) {
+	t.Parallel()
 	withBank(t, func(t *testing.T, b *bank) {
 		b.result = receipt.ErrUnprocessed
 		b.enqueue("j", "cards", "pay")
@@ -552,6 +571,7 @@ func TestDecideListAfterNewDoubt(t *testing.T) {
 
 // The service takes longer than the server's WriteTimeout.
 func TestSlowAnswerIsDelivered(t *testing.T) {
+	t.Parallel()
 	const timeout = 500 * time.Millisecond
 	for _, path := range []string{"/decide", "/check"} {
 		t.Run(path, func(t *testing.T) {

@@ -37,6 +37,7 @@ func linkOf(t *testing.T, page, text string) string {
 }
 
 func TestPartlyDone(t *testing.T) {
+	t.Parallel()
 	withBank(t, func(t *testing.T, b *bank) {
 		for name, result := range map[string]error{"payout": receipt.ErrRejected, "email": nil} {
 			b.result = result
@@ -57,6 +58,7 @@ func TestPartlyDone(t *testing.T) {
 }
 
 func TestNoFilterIsDropped(t *testing.T) {
+	t.Parallel()
 	d := filled(t, 5)
 	for _, path := range []string{"/find?state=paid", "/find?target=bnak", "/find?since=monday", "/find?text=a&reason=unsafe_retry", "/list?until=7d", "/list?since=monday", "/list?action=pya", "/find?action=pya", "/export?text=a"} {
 		status, _ := ask(t, d, path, nil)
@@ -65,6 +67,7 @@ func TestNoFilterIsDropped(t *testing.T) {
 }
 
 func TestSpreadsheetCells(t *testing.T) {
+	t.Parallel()
 	w, _ := losing(t)
 	_, err := w.Do(t.Context(), "-1e5", "pay", intent.POST("bank", "/", map[string]string{"recipient": "+4915112345678", "amount": "-92.50"}))
 	require.Error(t, err)
@@ -76,6 +79,7 @@ func TestSpreadsheetCells(t *testing.T) {
 }
 
 func TestSecondPageByAmount(t *testing.T) {
+	t.Parallel()
 	d := filled(t, 130)
 	rows := regexp.MustCompile(`aria-label="Select ([^"]+)"`)
 	seen := map[string]int{}
@@ -96,6 +100,7 @@ func TestSecondPageByAmount(t *testing.T) {
 }
 
 func TestEmptySecondPage(t *testing.T) {
+	t.Parallel()
 	d := filled(t, 101)
 	_, page := ask(t, d, "/list", nil)
 	var last string
@@ -113,6 +118,7 @@ func TestEmptySecondPage(t *testing.T) {
 }
 
 func TestWaitingJobs(t *testing.T) {
+	t.Parallel()
 	w, _ := losing(t)
 	for _, job := range []string{"a", "b"} {
 		require.Error(t, leaveUnfinished(t, w, job))
@@ -122,6 +128,7 @@ func TestWaitingJobs(t *testing.T) {
 }
 
 func TestHidePayloadsHidesOutcomeError(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		log, err := sqlitestore.Open(t.Context(), filepath.Join(t.TempDir(), "intents.db"), &sqlitestore.Options{
 			OnOutcome: func(context.Context, *sql.Tx, store.Outcome) error {
@@ -148,6 +155,7 @@ func TestHidePayloadsHidesOutcomeError(t *testing.T) {
 }
 
 func TestNoticeNamesRequest(t *testing.T) {
+	t.Parallel()
 	withBank(t, func(t *testing.T, b *bank) {
 		b.hold("j")
 		_, page := b.ask("/job?id=j", nil)
@@ -166,6 +174,7 @@ func TestNoticeNamesRequest(t *testing.T) {
 }
 
 func TestDecideJobDuringOutage(t *testing.T) {
+	t.Parallel()
 	withBank(t, func(t *testing.T, b *bank) {
 		b.result = receipt.ErrUnprocessed
 		b.hold("j")
@@ -182,6 +191,7 @@ func TestDecideJobDuringOutage(t *testing.T) {
 }
 
 func TestWithdrawBatch(t *testing.T) {
+	t.Parallel()
 	withBank(t, func(t *testing.T, b *bank) {
 		for i := range 2000 {
 			b.enqueue("batch-"+strconv.Itoa(i), "bank", "pay")
@@ -203,6 +213,7 @@ func TestWithdrawBatch(t *testing.T) {
 }
 
 func TestInputOfDecision(t *testing.T) {
+	t.Parallel()
 	w, hold := losing(t)
 	hold("bank", "j", "pay")
 	_, page := ask(t, w, "/job?id=j", nil)

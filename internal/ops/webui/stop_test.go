@@ -8,6 +8,7 @@ import (
 )
 
 func TestStopOnPageOfJob(t *testing.T) {
+	t.Parallel()
 	withBank(t, func(t *testing.T, b *bank) {
 		b.enqueue("j", "cards", "pay")
 		b.work("j")
@@ -33,6 +34,7 @@ func TestStopOnPageOfJob(t *testing.T) {
 }
 
 func TestRetryOfListKeepsStops(t *testing.T) {
+	t.Parallel()
 	for _, scope := range []string{"all", "selected"} {
 		withBank(t, func(t *testing.T, b *bank) {
 			retry := func(path string) string {

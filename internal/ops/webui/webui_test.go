@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/url"
+	"runtime/debug"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -27,11 +28,17 @@ import (
 	"github.com/intentlog/intentlog/internal/ops/webui"
 	"github.com/intentlog/intentlog/internal/test/holds"
 	_ "github.com/intentlog/intentlog/internal/test/quiet"
+	"github.com/intentlog/intentlog/internal/test/testenv"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/memstore"
 	"github.com/intentlog/intentlog/worker"
 )
+
+func TestMain(m *testing.M) {
+	debug.SetGCPercent(400) // the heap is small, so the collector would run all the time
+	testenv.IOBound(m, 8)   // a list with fresh events waits for a second
+}
 
 // The browser's tests are in a module of their own: see worker/console/browser.
 
@@ -80,6 +87,7 @@ func all(more url.Values) url.Values {
 }
 
 func TestListWrongFilter(t *testing.T) {
+	t.Parallel()
 	d := filled(t, 5)
 	for path, want := range map[string]string{
 		"/list?target=bnak": `the services are [bank ledger`, "/export?target=bnak": `unknown target "bnak"`, "/list?state=expired": "unknown state",
@@ -92,6 +100,7 @@ func TestListWrongFilter(t *testing.T) {
 }
 
 func TestExport(t *testing.T) {
+	t.Parallel()
 	d := filled(t, 10)
 	_, body := ask(t, d, "/export?target=bank&as=csv", nil)
 	rows, err := csv.NewReader(strings.NewReader(body)).ReadAll()
@@ -108,6 +117,7 @@ func TestExport(t *testing.T) {
 
 // Every page renders, whatever the log contains.
 func TestDamagedLog(t *testing.T) {
+	t.Parallel()
 	log := memstore.New(nil)
 	w, err := worker.Open(t.Context(), log, &worker.Options{Targets: intentlog.Targets{"bank": {
 		Send: func(context.Context, receipt.Request) (*receipt.Receipt, error) { return nil, io.ErrUnexpectedEOF },
@@ -168,6 +178,7 @@ func TestDamagedLog(t *testing.T) {
 
 // Logs and alerts show the IDs of actions. The console accepts them in place of job IDs.
 func TestActionIDs(t *testing.T) {
+	t.Parallel()
 	d := filled(t, 5)
 	status, page := ask(t, d, "/job?id=order-2/charge", nil)
 	require.Equal(t, http.StatusOK, status)
@@ -179,6 +190,7 @@ func TestActionIDs(t *testing.T) {
 }
 
 func TestRejectedAfterDoubt(t *testing.T) {
+	t.Parallel()
 	statuses := []int{http.StatusServiceUnavailable, http.StatusUnprocessableEntity}
 	bank := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.WriteHeader(statuses[0])
@@ -217,6 +229,7 @@ func (c *counting) List(ctx context.Context, f store.Filter) ([]store.Entry, err
 }
 
 func TestPending(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		log := &counting{WorkerStore: memstore.New(nil)}
 		require.NoError(t, holds.Pending(t.Context(), log, 2000))
@@ -235,6 +248,7 @@ func TestPending(t *testing.T) {
 }
 
 func TestTenants(t *testing.T) {
+	t.Parallel()
 	d := filled(t, 0)
 	require.NoError(t, holds.Outage(t.Context(), d.log, 2000))
 	_, page := ask(t, d, "/", nil)
@@ -247,6 +261,7 @@ func TestTenants(t *testing.T) {
 }
 
 func TestOtherSites(t *testing.T) {
+	t.Parallel()
 	d := filled(t, 5)
 	page := webui.Handler(d.log, nil, webui.Options{User: func(r *http.Request) string { return r.Header.Get("X-User") }, HidePayloads: true})
 	post := func(site, user string) int {
@@ -279,6 +294,7 @@ func TestOtherSites(t *testing.T) {
 }
 
 func TestPasswordsInURLs(t *testing.T) {
+	t.Parallel()
 	service := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "cannot POST "+html.EscapeString(r.URL.String()), http.StatusInternalServerError)
 	}))
