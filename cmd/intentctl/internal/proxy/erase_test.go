@@ -10,6 +10,7 @@ import (
 )
 
 func TestRedeliveryOfErasedJob(t *testing.T) {
+	t.Parallel()
 	log, conn := openPostgres(t)
 	b := newBank(t)
 	url, _ := start(t, log, b.targets())

@@ -168,6 +168,7 @@ func refusal(err error) (bool, error) {
 func hasPadding(value string) bool { return strings.Trim(value, " \t") != value }
 
 func TestAllWaysAcceptTheSame(t *testing.T) {
+	t.Parallel()
 	var requests atomic.Int32
 	service := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { requests.Add(1) }))
 	defer service.Close()
@@ -341,6 +342,7 @@ func hasCode(err error, codes ...string) bool {
 
 // SQL's enqueue runs in the program's database and session.
 func TestSQLAcceptsTheSameEverywhere(t *testing.T) {
+	t.Parallel()
 	s := pgtest.Run(t, &pgtest.Options{Conf: []string{"synchronous_commit = off"}})
 	check := func(t *testing.T, url, setup, call string) {
 		checkInputs(t, bySQL(t, url, setup, call), new(atomic.Int32))

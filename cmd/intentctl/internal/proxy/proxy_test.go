@@ -20,6 +20,7 @@ import (
 	"path"
 	"path/filepath"
 	"regexp"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"sync"
@@ -45,7 +46,15 @@ import (
 	"github.com/intentlog/intentlog/worker"
 )
 
+func TestMain(m *testing.M) {
+	debug.SetGCPercent(400) // the heap is small, so the collector would run all the time
+	testenv.IOBound(m, 6)
+}
+
 const clientToken = "client-token"
+
+// clientTransport isn't the default one, whose connections are closed with any test's httptest.Server.
+var clientTransport = &http.Transport{}
 
 // start runs a proxy until stop is called or the test ends. targets are members of a JSON object.
 func start(t *testing.T, log store.WorkerStore, targets string) (url string, stop func()) {
@@ -188,7 +197,7 @@ func (e exchange) send(t *testing.T, url string) *http.Response {
 	require.NoError(t, err)
 	req.Header = http.Header{"Authorization": {"Bearer " + clientToken}, "Content-Type": {"application/json"}, actionHeader: words[2:]}
 	maps.Copy(req.Header, e.header)
-	resp, err := http.DefaultTransport.RoundTrip(req)
+	resp, err := clientTransport.RoundTrip(req)
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = resp.Body.Close() })
 	return resp
@@ -389,6 +398,7 @@ func TestStreamByHTTP10(t *testing.T) {
 
 // The responses are too long for the buffers of a connection.
 func TestClientStopsReading(t *testing.T) {
+	t.Parallel()
 	b := newBank(t)
 	log := memstore.New(nil)
 	url, stop := start(t, log, b.targets())
@@ -409,6 +419,7 @@ func TestClientStopsReading(t *testing.T) {
 }
 
 func TestStopRecordsRequestInFlight(t *testing.T) {
+	t.Parallel()
 	arrived := make(chan struct{})
 	release := make(chan struct{})
 	service := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
