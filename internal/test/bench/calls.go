@@ -184,7 +184,7 @@ func (c *comparison) sqlite(ctx context.Context) error {
 
 	costOf := func(through api) func(load) (measurement, error) {
 		return func(l load) (measurement, error) {
-			got, err := count(ctx, newFile(), through, l.Duration)
+			got, err := count(ctx, newFile(), through, l.Duration, nil)
 			return measurement{Cost: got}, err
 		}
 	}
@@ -245,7 +245,7 @@ func (c *comparison) postgres(ctx context.Context) error {
 			if err := pgstore.Migrate(ctx, url, nil); err != nil {
 				return measurement{}, err
 			}
-			got, err := count(ctx, url, through, l.Duration)
+			got, err := count(ctx, url, through, l.Duration, nil)
 			return measurement{Cost: got}, err
 		})
 	}

@@ -17,8 +17,9 @@ type callCost struct {
 }
 
 // count measures the cost of a call in a new log. location is a path, or the URL of a migrated
-// database. The server's CPU time is averaged over cpuFor.
-func count(ctx context.Context, location string, through api, cpuFor time.Duration) (callCost, error) {
+// database. The server's CPU time is averaged over cpuFor. afterAllocations, if not nil, is called
+// when the rest of the process may allocate again.
+func count(ctx context.Context, location string, through api, cpuFor time.Duration, afterAllocations func()) (callCost, error) {
 	log, err := openLog(ctx, location)
 	if err != nil {
 		return callCost{}, err
@@ -42,9 +43,14 @@ func count(ctx context.Context, location string, through api, cpuFor time.Durati
 	defer end()
 
 	got, err := m.count(call)
-	if err == nil {
-		got.QuietCommits, err = m.countQuiet(call)
+	if err != nil {
+		return got, err
 	}
+	if afterAllocations != nil {
+		afterAllocations()
+	}
+
+	got.QuietCommits, err = m.countQuiet(call)
 	if err != nil || m.serverCPU == nil {
 		return got, err
 	}

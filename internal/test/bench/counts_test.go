@@ -12,8 +12,11 @@ import (
 	"github.com/intentlog/intentlog/store/pgstore"
 )
 
-// Bytes and allocations may be about a tenth above what -v prints. The test can't run in parallel,
-// because it counts all allocations of the process and all writes of the server.
+func TestMain(m *testing.M) { testenv.IOBound(m, 4) }
+
+// Bytes and allocations may be about a tenth above what -v prints. The test counts all allocations
+// of the process and all writes of a server, so each case has a server of its own, and they run in
+// parallel only for the calls after a break.
 func TestCostOfALoneCall(t *testing.T) {
 	var b library
 	for _, tc := range []struct {
@@ -28,7 +31,7 @@ func TestCostOfALoneCall(t *testing.T) {
 		{"PostgreSQL/Send", newServer, b.send, callCost{Commits: 2, QuietCommits: 3, WALBytes: 2700, Allocations: 480}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			got, err := count(t.Context(), tc.location(t), tc.through, 0)
+			got, err := count(t.Context(), tc.location(t), tc.through, 0, t.Parallel)
 			require.NoError(t, err)
 			t.Logf("%v commits, %.0f WAL bytes, %.0f allocations", got.Commits, got.WALBytes, got.Allocations)
 
