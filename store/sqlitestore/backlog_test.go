@@ -205,6 +205,7 @@ func TestWorkerBesideLoopRepeatsNoLookup(t *testing.T) {
 		const jobs = 20
 		b := newHeldBacklog(t, brokenDesk{}, jobs, []string{"/tickets"}, "late")
 		applyHolds(t, b.pass(t))
+		time.Sleep(24 * time.Hour) // Every check is overdue, and the next one is far off.
 
 		var lookups atomic.Int64
 		desk := b.opts.Targets["desk"]
@@ -222,7 +223,6 @@ func TestWorkerBesideLoopRepeatsNoLookup(t *testing.T) {
 			_ = w.Run(ctx) // It ends with ctx.
 		}
 
-		time.Sleep(24 * time.Hour) // Every check is overdue, and the next one is far off.
 		applyHolds(t, b.pass(t))
 		runFor(time.Minute)
 		require.Zero(t, lookups.Load())
