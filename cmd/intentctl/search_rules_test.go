@@ -253,7 +253,7 @@ func TestExportMarksCutFields(t *testing.T) {
 }
 
 func TestBulkIsWhatWasDecidedTogether(t *testing.T) {
-	t.Parallel()
+	// Beside other tests, a stall of three seconds could split a bulk decision in two.
 	eachOffice(t, func(t *testing.T, o office) {
 		decide := func(by string, jobs ...string) {
 			for _, job := range jobs {

@@ -57,7 +57,7 @@ func TestCloseDuplicatesInBulk(t *testing.T) {
 // An action with a duplicate took effect at least once, so the advice to do it by hand doesn't
 // apply.
 func TestAdviceAfterClosingDuplicates(t *testing.T) {
-	t.Parallel()
+	// Beside other tests, a stall of three seconds could split a bulk decision in two.
 	w, _ := losing(t)
 	for _, job := range []string{"twice-1", "twice-2", "twice-3", "twice-4"} {
 		require.NoError(t, holds.Duplicate(t.Context(), w.Log(), job))

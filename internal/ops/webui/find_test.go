@@ -21,7 +21,7 @@ import (
 
 // A bulk decision doesn't hide an earlier one, whether or not the store has an index.
 func TestFindDecisions(t *testing.T) {
-	t.Parallel()
+	// Beside other tests, a stall of three seconds could split a bulk decision in two.
 	file, err := sqlitestore.Open(t.Context(), filepath.Join(t.TempDir(), "log.db"), nil)
 	require.NoError(t, err)
 	defer file.Close()
