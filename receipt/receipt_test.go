@@ -44,7 +44,7 @@ func TestBodiesHidden(t *testing.T) {
 }
 
 func TestReceiptString(t *testing.T) {
-	r := receipt.Receipt{Key: "order-1/charge", Reference: "ch_1", Response: receipt.Response{StatusCode: 201, Body: []byte("secret")}}
+	r := receipt.Receipt{Key: "order-1/charge", Reference: "ch_1", StatusCode: 201, Body: []byte("secret")}
 	require.Equal(t, `receipt "ch_1" for "order-1/charge" (status 201, 6 bytes)`, r.String())
 	require.Equal(t, "receipt (status 0, 0 bytes)", receipt.Receipt{}.String())
 }
@@ -60,7 +60,7 @@ func TestAs(t *testing.T) {
 		"an error":         {nil, failed, failed, "held"},
 		"confirmed by ada": {&receipt.Receipt{By: "ada", Reference: "ch_1"}, nil, receipt.ErrNoBody, `ada confirmed it, with reference "ch_1"`},
 		"found by name":    {&receipt.Receipt{Reference: "ch_1"}, nil, receipt.ErrNoBody, `reference "ch_1"`},
-		"another type":     {&receipt.Receipt{Response: receipt.Response{Body: []byte(`[]`)}}, nil, nil, "request took effect, but its response can't be decoded as map[string]int"},
+		"another type":     {&receipt.Receipt{Body: []byte(`[]`)}, nil, nil, "request took effect, but its response can't be decoded as map[string]int"},
 		"nothing":          {nil, nil, nil, "receipt is nil"},
 	} {
 		_, err := receipt.As[map[string]int](row.r, row.err)

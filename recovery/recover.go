@@ -228,9 +228,9 @@ func (r *findings) addDamaged(job string, err error) {
 	if job == ids.Pauses { // The advice must survive Clip.
 		message = engine.PauseError(decide.Mark(errors.New("nothing is sent, because the pauses can't be read"), err)).Error()
 	}
-	r.damaged = append(r.damaged, decisionOf(&engine.Plan{Outcome: engine.Outcome{
+	r.damaged = append(r.damaged, decisionOf(&engine.Plan{
 		Request: receipt.Request{Job: job, MayHaveArrived: true}, Reason: history.ReasonOf(err), Message: decide.Clip(message),
-	}}))
+	}))
 }
 
 // loadEach reads the open jobs one at a time. Unlike a scan, this shows which ones are damaged.

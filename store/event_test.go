@@ -12,9 +12,9 @@ import (
 // number of events, and still belong to different histories.
 func TestCheckCompleteLastEvent(t *testing.T) {
 	h := store.History{
-		Job:     "order",
-		Head:    store.Head{Events: 1, Last: "first"},
-		Records: []store.Record{{Event: store.Event{JobID: "order", EventID: "first", Step: 1}}},
+		Job:    "order",
+		Events: 1, Last: "first",
+		Records: []store.Record{{JobID: "order", EventID: "first", Step: 1}},
 	}
 	require.NoError(t, h.CheckComplete())
 

@@ -185,7 +185,7 @@ func TestCallNeverGetsSubstitute(t *testing.T) {
 				}
 				if by == "lookup" {
 					c.Lookup = func(context.Context, receipt.Request) (*receipt.Receipt, error) {
-						return &receipt.Receipt{Response: receipt.Response{Body: []byte(paid)}}, nil
+						return &receipt.Receipt{Body: []byte(paid)}, nil
 					}
 				}
 				svc := answering(nil)

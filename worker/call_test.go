@@ -760,7 +760,7 @@ func TestCallBrokenStream(t *testing.T) {
 			}))
 			defer srv.Close()
 			contract := receipt.Contract{Lookup: func(context.Context, receipt.Request) (*receipt.Receipt, error) {
-				return &receipt.Receipt{Reference: "chat-1", Response: receipt.Response{StatusCode: 200, Body: []byte("data: hello\n\n")}}, nil
+				return &receipt.Receipt{Reference: "chat-1", StatusCode: 200, Body: []byte("data: hello\n\n")}, nil
 			}}
 			contract.HTTP.ObjectIsResponse = func(receipt.Request, []byte) bool { return true }
 			w := open(t, memstore.New(nil), "w", intentlog.Target{Base: srv.URL, Contract: contract})

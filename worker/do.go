@@ -12,7 +12,6 @@ import (
 	"github.com/intentlog/intentlog/internal/decide"
 	"github.com/intentlog/intentlog/internal/engine"
 	"github.com/intentlog/intentlog/internal/headers"
-	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/ids"
 	"github.com/intentlog/intentlog/receipt"
 )
@@ -92,7 +91,7 @@ func (w *Worker) performInBackground(ctx context.Context, run *Job, job, name st
 		return nil, err
 	}
 
-	want := engine.Request{Name: name, Request: history.Request{Intent: in}}
+	want := engine.Request{Name: name, Intent: in}
 	var out engine.Outcome
 	done := make(chan error, 1)
 	w.goroutines.start(ctx, func() {

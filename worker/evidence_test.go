@@ -44,7 +44,7 @@ func runOnce(t *testing.T, w *worker.Worker) {
 // finding returns a lookup that always finds the given payout.
 func finding(id, state string) receipt.Lookup {
 	return func(context.Context, receipt.Request) (*receipt.Receipt, error) {
-		return &receipt.Receipt{Response: receipt.Response{StatusCode: 200, Body: []byte(payout(id, state))}}, nil
+		return &receipt.Receipt{StatusCode: 200, Body: []byte(payout(id, state))}, nil
 	}
 }
 
@@ -137,7 +137,7 @@ func TestObjectIsNeverConfirmedUnjudged(t *testing.T) {
 	runBubble(t, "lookup_without_body", func(t *testing.T) {
 		contract := payouts()
 		contract.Lookup = func(context.Context, receipt.Request) (*receipt.Receipt, error) {
-			return &receipt.Receipt{Reference: "po_1", Response: receipt.Response{StatusCode: 202}}, nil
+			return &receipt.Receipt{Reference: "po_1", StatusCode: 202}, nil
 		}
 		w := open(t, memstore.New(nil), "w", answering(accepted).target(contract))
 		require.Equal(t, "pending", doCharge(t, w))

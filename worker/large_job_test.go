@@ -26,7 +26,7 @@ func TestLargeJobIsNotReadForEachCall(t *testing.T) {
 		sent := 0
 		send := func(_ context.Context, r receipt.Request) (*receipt.Receipt, error) {
 			sent++
-			return &receipt.Receipt{Response: receipt.Response{Body: []byte(r.Name + text)}}, nil
+			return &receipt.Receipt{Body: []byte(r.Name + text)}, nil
 		}
 		loads := 0
 		log := countLoads(memstore.New(nil), &loads)

@@ -269,7 +269,7 @@ func TestOwnLoopNeedsParseObject(t *testing.T) {
 		st := memstore.New(nil)
 		contract := payouts()
 		lookup := func(context.Context, receipt.Request) (*receipt.Receipt, error) {
-			return &receipt.Receipt{Reference: "po_1", Response: receipt.Response{Body: []byte(payout("po_1", "failed"))}}, nil
+			return &receipt.Receipt{Reference: "po_1", Body: []byte(payout("po_1", "failed"))}, nil
 		}
 		_, err := recovery.Record(t.Context(), st, pay(1).WithAction("order", "charge"), intentlog.Target{Contract: contract}, nil)
 		require.NoError(t, err)

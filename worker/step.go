@@ -114,7 +114,7 @@ func (j *Job) contextFor(ctx context.Context, s step) context.Context {
 func (j *Job) ask(name string) {
 	if j != nil {
 		j.run.Ask(name)
-		j.answers.set(answer{step: step{name: name}}, true)
+		j.answers.set(answer{name: name}, true)
 	}
 }
 
@@ -141,7 +141,7 @@ func (j *Job) withdraw(name string, cancel func() error) error {
 	}
 
 	j.answers.set(answer{step: cancellation}, false)
-	j.answers.set(answer{step: step{name: name, kind: actionStep}}, false)
+	j.answers.set(answer{name: name, kind: actionStep}, false)
 	return err
 }
 

@@ -504,7 +504,7 @@ func TestInvalidFoundTargetIsLogged(t *testing.T) {
 }
 
 func TestReferenceInArray(t *testing.T) {
-	object := receipt.Receipt{Response: receipt.Response{Body: []byte(`{"messages":[{"id":"m_1"},{"id":2}],"0":"zero"}`)}}
+	object := receipt.Receipt{Body: []byte(`{"messages":[{"id":"m_1"},{"id":2}],"0":"zero"}`)}
 	for path, want := range map[string]string{"messages.0.id": "m_1", "messages.1.id": "2", "messages.2.id": "", "messages.-1.id": "", "0": "zero"} {
 		got, err := receipt.Contract{Reference: path}.JudgeObject(receipt.Request{}, object)
 		require.NoError(t, err)

@@ -85,7 +85,7 @@ func TestConfirmInterrupted(t *testing.T) {
 	log := interrupting{filled(t, 1001).Store, interrupt}
 	var out bytes.Buffer
 	r := &resolver{
-		tool: &tool{stdout: &out}, filter: filter{older: "1s"}, approval: approval{count: 601, until: instant{time.Now()}},
+		tool: &tool{stdout: &out}, older: "1s", count: 601, until: instant{time.Now()},
 		ruling: rulings.Ruling{Verdict: history.Confirm, By: "ada", Why: "seen"},
 	}
 	require.Equal(t, exitFailure, r.resolve(ctx, log, nil))

@@ -42,7 +42,7 @@ func newOffice(t *testing.T, log store.WorkerStore, address string) office {
 		case "/lose":
 			return nil, io.ErrUnexpectedEOF
 		case "/echo":
-			return &receipt.Receipt{Reference: r.Name, Response: receipt.Response{StatusCode: 200, Body: r.Intent.Payload}}, nil
+			return &receipt.Receipt{Reference: r.Name, StatusCode: 200, Body: r.Intent.Payload}, nil
 		case "/accept":
 			return &receipt.Receipt{Reference: "po_1"}, receipt.ErrPending
 		}

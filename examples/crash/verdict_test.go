@@ -20,9 +20,9 @@ func TestCheckInvariants(t *testing.T) {
 	digest := intent.Digest([]byte(payload))
 	good := fakeservice.Receipt{Key: followUpKey, Digest: digest, Reference: "followup-1"}
 	text := history.EncodeReceipt(followUpKey, digest, &receipt.Receipt{Reference: good.Reference})
-	asked, err := history.Request{Intent: intent.Intent{
+	asked, err := history.Request{
 		Action: followUpKey, Target: "desk", Method: "POST", Path: "/followups", Payload: []byte(payload),
-	}}.Encode()
+	}.Encode()
 	require.NoError(t, err)
 
 	type run struct {
@@ -31,9 +31,10 @@ func TestCheckInvariants(t *testing.T) {
 		clock  clock
 	}
 	event := func(ms int64, typ string, text string) store.Record {
-		return store.Record{CommitMS: ms, Event: store.Event{
-			JobID: job, Attempt: 1, Type: typ, ActionID: followUpKey, PayloadDigest: digest, EmittedAtMS: ms, Detail: text,
-		}}
+		return store.Record{
+			CommitMS: ms,
+			JobID:    job, Attempt: 1, Type: typ, ActionID: followUpKey, PayloadDigest: digest, EmittedAtMS: ms, Detail: text,
+		}
 	}
 	fresh := func() *run {
 		return &run{

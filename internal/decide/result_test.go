@@ -19,7 +19,7 @@ func TestInterpret(t *testing.T) {
 	r := receipt.Request{Key: "order/charge", Intent: intent.Intent{Payload: []byte("1")}}
 	found := &receipt.Receipt{Reference: "ch_1"}
 	object := func(text string) *receipt.Receipt {
-		return &receipt.Receipt{Response: receipt.Response{Body: []byte(text)}}
+		return &receipt.Receipt{Body: []byte(text)}
 	}
 	for name, row := range map[string]struct {
 		got          *receipt.Receipt

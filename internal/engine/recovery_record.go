@@ -30,7 +30,7 @@ func (e *Engine) Record(ctx context.Context, in intent.Intent, svc *Service) (_ 
 		}
 		return nil, nil, decide.Mark(err, intentlog.ErrNoEffect)
 	}
-	want := &Request{Request: history.Request{Intent: in}}
+	want := &Request{Intent: in}
 	request, invalid := e.requestEvent(ctx, svc, want)
 
 	// Assume that the job is new. If it isn't, the append fails, and update reads the job.

@@ -198,7 +198,7 @@ func (e *Engine) Enqueue(ctx context.Context, job, name string, in intent.Intent
 
 	j := e.newJournal(job) // This must precede any wait. See [journal.lostEvents].
 	in.Action = ids.Action(job, name)
-	want := &Request{Request: history.Request{Intent: in}}
+	want := &Request{Intent: in}
 	request, err := e.requestEvent(ctx, nil, want) // The first claim will record the terms.
 	if err != nil {
 		return err

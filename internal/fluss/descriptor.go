@@ -130,10 +130,11 @@ func parseTable(path Path, m *wire.TableInfoResponse, firstColumns func() ([]col
 		return nil, err
 	}
 
-	return &TableInfo{Path: path, ID: m.GetTableId(), SchemaID: firstSchemaID, Descriptor: Descriptor{
+	return &TableInfo{
+		Path: path, ID: m.GetTableId(), SchemaID: firstSchemaID,
 		Schema: schema, PrimaryKey: t.Schema.PrimaryKey, BucketKey: t.BucketKey, Buckets: t.Buckets,
 		Properties: t.Properties, Custom: t.Custom, Comment: t.Comment,
-	}}, nil
+	}, nil
 }
 
 func schemaOf(columns []columnJSON) (record.Schema, error) {

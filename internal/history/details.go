@@ -241,12 +241,12 @@ const ByProgram = "program"
 
 // NewComputation returns the detail for a finished computation.
 func NewComputation(name string, result []byte) Computation {
-	return Computation{Name: name, Value: newValue(result, Computation{Name: name, Value: Value{Result: string(result)}})}
+	return Computation{Name: name, Value: newValue(result, Computation{Name: name, Result: string(result)})}
 }
 
 // EndWith returns the detail for a job whose function has returned a result.
 func EndWith(result []byte) End {
-	return End{Value: newValue(result, End{Value: Value{Result: string(result)}})}
+	return End{Value: newValue(result, End{Result: string(result)})}
 }
 
 // newValue stores a result as text if it can. asText is the detail that it would then be part of,

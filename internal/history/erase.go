@@ -145,7 +145,7 @@ func eraseRequest(action, detail string) (string, error) {
 	}
 
 	return Request{
-		Intent: intent.Intent{Action: action, Target: r.Target, Method: r.Method, Expires: r.Expires},
+		Action: action, Target: r.Target, Method: r.Method, Expires: r.Expires,
 		Terms:  r.Terms,
 		Erased: &Hashes{Head: headHash(r.Intent), Fingerprint: fingerprint(r.Intent)},
 	}.Encode()

@@ -18,9 +18,9 @@ import (
 )
 
 func charge(body string) history.Request {
-	return history.Request{Intent: intent.Intent{
+	return history.Request{
 		Action: "order-1/charge", Target: "payments", Method: "POST", Path: "/v1/charges?dry=1", Payload: []byte(body),
-	}}
+	}
 }
 
 func TestRequestEncode(t *testing.T) {
@@ -30,7 +30,7 @@ func TestRequestEncode(t *testing.T) {
 		return r
 	}
 	bare := func(body string) history.Request {
-		return history.Request{Intent: intent.Intent{Action: "order-1/charge", Payload: []byte(body)}}
+		return history.Request{Action: "order-1/charge", Payload: []byte(body)}
 	}
 	for _, c := range []struct {
 		name string
@@ -47,9 +47,11 @@ func TestRequestEncode(t *testing.T) {
 		{"a payload that almost does", bare("intentlog"), "intentlog"},
 		{"target and path", charge(`{"amount":1299}`), head + "\n{\"amount\":1299}"},
 		{"no body", charge(""), head + "\n"},
-		{"a target that is not reached by HTTP", history.Request{Intent: intent.Intent{
-			Action: "order-1/charge", Target: "queue", Payload: []byte("x"),
-		}}, "intentlog/1 - queue -\n\nx"},
+		{
+			"a target that is not reached by HTTP", history.Request{
+				Action: "order-1/charge", Target: "queue", Payload: []byte("x"),
+			}, "intentlog/1 - queue -\n\nx",
+		},
 		{
 			"significant and other headers", with(charge("\n\n"), func(r *history.Request) {
 				r.Header = http.Header{"X-B": {"2: ü", ""}, "A": {"~"}}

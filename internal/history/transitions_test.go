@@ -17,14 +17,14 @@ func TestThrottled(t *testing.T) {
 		require.NoError(t, err)
 
 		a := &Action{Status: Requested, Sent: 1}
-		require.NoError(t, a.apply(&store.Record{Event: store.Event{Type: store.HoldUnknown, Detail: detail}}))
+		require.NoError(t, a.apply(&store.Record{Type: store.HoldUnknown, Detail: detail}))
 		return a
 	}
 	require.False(t, heldWith(FromLookup).Throttled, "a lookup has failed since the 429")
 
 	for _, unsent := range []bool{true, false} {
 		a := heldWith("")
-		claim := &store.Record{Event: store.Event{Step: 9}}
+		claim := &store.Record{Step: 9}
 		a.grant(claim)
 		a.endGrant(claim, unsent)
 		require.Equal(t, unsent, a.Throttled)

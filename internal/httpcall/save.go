@@ -31,8 +31,10 @@ const (
 // when the SDK repeats the request. Anything that may be a credential is left out, and only its
 // name is recorded in Missing.
 func (s *Service) Save(req *http.Request, body []byte, path string, significant []string) history.Request {
-	saved := history.Request{FromSDK: true}
-	saved.Method = cmp.Or(req.Method, http.MethodGet)
+	saved := history.Request{
+		FromSDK: true,
+		Method:  cmp.Or(req.Method, http.MethodGet),
+	}
 
 	path, query, _ := strings.Cut(path, "?")
 	query, secrets := cutQuery(query)

@@ -293,8 +293,10 @@ func (r *Runner) logRecovery(ctx context.Context, out engine.Outcome, err error)
 // queues the job for OnHold. A job that a newer version of this library wrote needs no operator:
 // during a rolling upgrade, a worker of that version continues it.
 func (r *Runner) unreadable(ctx context.Context, job string, err error) Result {
-	result := Result{Err: err}
-	result.Request = receipt.Request{Job: job, MayHaveArrived: true}
+	result := Result{
+		Err:     err,
+		Request: receipt.Request{Job: job, MayHaveArrived: true},
+	}
 	if errors.Is(err, history.ErrUnsupported) {
 		r.logNewer.Do(func() {
 			r.Logger.WarnContext(ctx, "skipping jobs that were written by a newer version", "job", job, "error", err)

@@ -367,7 +367,7 @@ func (s *Store) adopt(ctx context.Context, b *bucket, content []byte) error {
 		}
 		last := o.Records[len(o.Records)-1]
 		j := &job{
-			Head: store.Head{Events: last.Step, Last: last.EventID}, claim: claimOf(last.EventID),
+			Events: last.Step, Last: last.EventID, claim: claimOf(last.EventID),
 			firstMS: o.FirstMS, lastMS: last.CommitMS, offsets: o.Offsets, records: o.Records,
 		}
 		state.addOpen(keyOf(last.JobID), j)

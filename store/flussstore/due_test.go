@@ -22,7 +22,7 @@ func BenchmarkDue(b *testing.B) {
 			for n := range backlog {
 				e := store.Event{JobID: fmt.Sprint("job-", n), Step: 1, Type: store.Started}
 				k := keyOf(e.JobID)
-				j := st.buckets[0].add(k, &logRecord{Record: store.Record{Event: e}})
+				j := st.buckets[0].add(k, &logRecord{Event: e})
 				st.buckets[0].setIndex(k, j, store.Index{Target: "mail"}, time.UnixMilli(int64(n)))
 			}
 

@@ -318,7 +318,7 @@ func (s *Store) scanEnded(ctx context.Context, b *bucket, snap snapshot, fn func
 			if r.offset < j.lastOffset() {
 				continue
 			}
-			h := store.History{Job: r.JobID, Head: store.Head{Events: j.Events, Last: r.EventID}, Records: partial[k], Now: snap.now}
+			h := store.History{Job: r.JobID, Events: j.Events, Last: r.EventID, Records: partial[k], Now: snap.now}
 			delete(partial, k)
 			delete(snap.ended, k)
 			if err := h.CheckComplete(); err != nil {

@@ -121,7 +121,7 @@ func TestOnOutcomeOwnSettings(t *testing.T) {
 			batch[0].ActionID = "order/charge"
 			batch[1].Type = store.ActionConfirmed
 			batch[1].ActionID = "order/charge"
-			batch[1].Detail = history.EncodeReceipt("order/charge", "", &receipt.Receipt{Response: receipt.Response{Body: []byte(`{"id":"ch_1"}`)}})
+			batch[1].Detail = history.EncodeReceipt("order/charge", "", &receipt.Receipt{Body: []byte(`{"id":"ch_1"}`)})
 			_, err = st.Append(t.Context(), "order", store.Head{}, batch, store.Index{State: store.Ended})
 			require.NoError(t, err)
 			require.NoError(t, st.Close())

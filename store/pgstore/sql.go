@@ -72,11 +72,12 @@ func declare(types string) string {
 // the current transaction. Behind a pooler they must be local, because other clients share the
 // session.
 func settingsSQL(timeout string, local bool) string {
-	sql := fmt.Sprintf("SELECT set_config('statement_timeout', '%s', %t)", timeout, local)
+	var sql strings.Builder
+	fmt.Fprintf(&sql, "SELECT set_config('statement_timeout', '%s', %t)", timeout, local)
 	for _, name := range slices.Sorted(maps.Keys(settings)) {
-		sql += fmt.Sprintf(", set_config('%s', '%s', %t)", name, settings[name], local)
+		fmt.Fprintf(&sql, ", set_config('%s', '%s', %t)", name, settings[name], local)
 	}
-	return sql
+	return sql.String()
 }
 
 // text returns a statement with its placeholders expanded for the store's schema.

@@ -59,7 +59,7 @@ func TestActionsViewCastsNULToJSONB(t *testing.T) {
 	for i, body := range []string{"a\x00b", "\x00\x00", `\u0000`, "\\\x00\\\\u0000\x01", "plain"} {
 		job := fmt.Sprint("job-", i)
 		send := func(context.Context, receipt.Request) (*receipt.Receipt, error) {
-			return &receipt.Receipt{Response: receipt.Response{Body: []byte(body)}}, nil
+			return &receipt.Receipt{Body: []byte(body)}, nil
 		}
 		_, err := recovery.Send(t.Context(), log, intent.Intent{Target: "bank"}.WithAction(job, "a"), intentlog.Target{Send: send}, nil)
 		require.NoError(t, err)

@@ -161,7 +161,7 @@ func (s *Store) Load(ctx context.Context, job string) (store.History, error) {
 // View implements [store.WorkerStore].
 func (s *Store) View(ctx context.Context, job string) (_ store.History, err error) {
 	defer wrap(&err, "load job %q", job)
-	j := jobReader{History: store.History{Job: job}}
+	j := jobReader{Job: job}
 	err = s.read(ctx, func(r row) error {
 		j.add(scanEvent(r))
 		return nil
@@ -251,7 +251,7 @@ func (s *Store) eachJob(ctx context.Context, fn func(*jobReader) error, query st
 		}
 
 		if j == nil {
-			j = &jobReader{History: store.History{Job: e.JobID}}
+			j = &jobReader{Job: e.JobID}
 		}
 		j.add(e)
 		return nil

@@ -343,7 +343,7 @@ const inDataSource = "in the data source name, so that every connection has it (
 
 // startWriter makes the store writable. at is the log's position.
 func (s *Store) startWriter(ctx context.Context, db *sql.DB, at position) (err error) {
-	w := &writer{pool: pool{db: db}, borrowed: s.isBorrowed(), path: s.path, sharing: &s.sharing, logger: s.opts.Logger, position: at}
+	w := &writer{db: db, borrowed: s.isBorrowed(), path: s.path, sharing: &s.sharing, logger: s.opts.Logger, position: at}
 	w.ackFailures = faillog.Log{Logger: s.opts.Logger, Message: "position of the log not recorded"}
 	w.wal.path = s.path
 	s.writer = w

@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/intentlog/intentlog/internal/sqlstore"
@@ -83,13 +84,14 @@ func (s *Store) upgradeFormat1(ctx context.Context, conn *sql.Conn) error {
 		return err
 	}
 
-	statements := "DROP INDEX IF EXISTS intentlog_open_jobs_pending;\n"
+	var statements strings.Builder
+	statements.WriteString("DROP INDEX IF EXISTS intentlog_open_jobs_pending;\n")
 	for _, o := range objects() {
 		if slices.Contains(changedSinceFormat1, o.name) {
-			statements += fmt.Sprintf("DROP %s IF EXISTS %s;\n%s\n", o.typ, o.name, o.sql)
+			fmt.Fprintf(&statements, "DROP %s IF EXISTS %s;\n%s\n", o.typ, o.name, o.sql)
 		}
 	}
-	_, err := conn.ExecContext(ctx, statements)
+	_, err := conn.ExecContext(ctx, statements.String())
 	return err
 }
 

@@ -100,7 +100,7 @@ type place struct {
 	row   *table.Row
 }
 
-func placeOf(e store.Entry) place { return place{Cursor: Cursor{since: e.Since, job: e.Job}, entry: e} }
+func placeOf(e store.Entry) place { return place{since: e.Since, job: e.Job, entry: e} }
 
 func (q Query) placeByIndex(ctx context.Context, log store.WorkerStore, o *Overview, n int) (_ *Listing, places []place, err error) {
 	if q.Job != "" || !q.Until.IsZero() { // An overview knows nothing about individual jobs.

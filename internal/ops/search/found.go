@@ -66,7 +66,7 @@ func (s Search) Run(ctx context.Context, log store.WorkerStore, limit int, progr
 	if index := storeadmin.Of(log).ScanResolved; index != nil && !s.Decided.IsZero() && s == (Search{Hide: s.Hide, Decided: s.Decided, Until: s.Until, Bulk: s.Bulk}) {
 		err = index(ctx, s.Decided, func(r store.Record) error { // The index alone has the answer.
 			if d := jobs.DecisionOf(&r); d != nil && s.isInPeriod(r.CommitMS) && s.hasKindOf(d) {
-				f.add(hit{job: r.JobID, action: d.Action, decision: d.ID, Finding: match.Finding{Grade: match.Exact}, ms: r.CommitMS}, d)
+				f.add(hit{job: r.JobID, action: d.Action, decision: d.ID, Grade: match.Exact, ms: r.CommitMS}, d)
 			}
 			return next()
 		})

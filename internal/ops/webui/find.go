@@ -83,10 +83,11 @@ func (srv *server) findFailed(w http.ResponseWriter, r *http.Request, v *findVie
 func (srv *server) find(w http.ResponseWriter, r *http.Request) error {
 	ctx := r.Context()
 	text := func(name string) string { return display.Trim(r.FormValue(name)) }
-	v := &findView{frame: srv.frame(r, "find", "Find"), Where: text("where"), Form: search.Form{
+	v := &findView{
+		frame: srv.frame(r, "find", "Find"), Where: text("where"),
 		Text: text("text"), Target: text("target"), Job: text("job"), Action: text("action"), State: text("state"),
 		Since: text("since"), Until: text("until"), Decided: text("decided"),
-	}}
+	}
 	s, err := v.search()
 	if err == nil && text("bulk") != "" && s.Decided.IsZero() {
 		err = filterError("the parameter bulk needs the parameter decided")
@@ -117,7 +118,7 @@ func (srv *server) find(w http.ResponseWriter, r *http.Request) error {
 
 	// The search goes on, because another job may have replaced this one.
 	if t, err := jobs.Find(ctx, srv.log, v.Text); err == nil {
-		v.Exact = &row{Summary: table.Summary{Job: display.Plain(t.ID), State: t.State()}, Link: jobLink(t.ID)}
+		v.Exact = &row{Job: display.Plain(t.ID), State: t.State(), Link: jobLink(t.ID)}
 	}
 
 	v.State = strings.ToLower(string(s.State))

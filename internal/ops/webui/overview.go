@@ -11,7 +11,7 @@ import (
 )
 
 func (srv *server) overview(w http.ResponseWriter, r *http.Request) error {
-	return srv.showOverview(w, r, pauseForm{form: form{Notice: srv.resumeNotice(r)}})
+	return srv.showOverview(w, r, pauseForm{Notice: srv.resumeNotice(r)})
 }
 
 // showOverview shows pauses and warnings, followed by the holds and pending requests in groups. f is

@@ -326,15 +326,15 @@ func whileServing(cmd *exec.Cmd, use func(url string) error) error {
 	}
 	defer func() { _ = cmd.Process.Signal(os.Interrupt); _ = cmd.Wait() }()
 
-	var printed string
+	var printed strings.Builder
 	for lines := bufio.NewScanner(out); lines.Scan(); {
-		printed += lines.Text() + "\n"
+		printed.WriteString(lines.Text() + "\n")
 		if url := printedURL.FindString(lines.Text()); url != "" {
 			go func() { _, _ = io.Copy(io.Discard, out) }()
 			return use(url)
 		}
 	}
-	return fmt.Errorf("the server didn't start: %s", printed)
+	return fmt.Errorf("the server didn't start: %s", printed.String())
 }
 
 func loadProxy(ctx context.Context, url, kind string, sh shape) error {

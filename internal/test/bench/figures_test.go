@@ -19,11 +19,11 @@ func TestPeersUseTheSameLoad(t *testing.T) {
 
 func TestFigures(t *testing.T) {
 	s := measurements{
-		{bareHTTP, slowService}:      {{result: result{Median: 51}}},
-		{onSQLite, slowService}:      {{result: result{Median: 52, P99: 55}}},
-		{onSQLite, oneCaller}:        {{result: result{Median: 1}}, {result: result{Median: 2}}, {result: result{Median: 4}}},
-		{dbosFull, oneCaller}:        {{result: result{Median: 3}}, {result: result{Median: 2}}, {result: result{Median: 5}}},
-		{outcomeSQLite, manyCallers}: {{result: result{Rate: 1000}, Delivered: 0.95}},
+		{bareHTTP, slowService}:      {{Median: 51}},
+		{onSQLite, slowService}:      {{Median: 52, P99: 55}},
+		{onSQLite, oneCaller}:        {{Median: 1}, {Median: 2}, {Median: 4}},
+		{dbosFull, oneCaller}:        {{Median: 3}, {Median: 2}, {Median: 5}},
+		{outcomeSQLite, manyCallers}: {{Rate: 1000, Delivered: 0.95}},
 	}
 
 	var tables strings.Builder

@@ -66,7 +66,7 @@ var calls = []struct {
 	{name: "Claim.Finish", call: func(ctx context.Context, w *world) error {
 		claim, err := recovery.Record(ctx, w, w.payout("bank"), w.bank, nil)
 		require.NoError(w.t, err) // The claim isn't kept, because it holds on to its receipt for another try.
-		return claim.Finish(ctx, &receipt.Receipt{Reference: w.String("po_1"), Response: receipt.Response{Body: w.Bytes(paid)}}, nil)
+		return claim.Finish(ctx, &receipt.Receipt{Reference: w.String("po_1"), Body: w.Bytes(paid)}, nil)
 	}},
 	{name: "recovery.Receipt", call: func(ctx context.Context, w *world) error {
 		w.confirm()

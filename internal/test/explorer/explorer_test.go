@@ -205,7 +205,7 @@ func explore(t *testing.T, s setup) {
 	log := x.enter(&start, first)
 	x.scenes[sceneKey{log: log}] = start
 	for _, omits := range []bool{false, s.judged && s.lookup && s.settles} {
-		x.add(node{world: world{log: log, omitsFailures: omits}, parent: -1})
+		x.add(node{log: log, omitsFailures: omits, parent: -1})
 	}
 
 	var moves []move

@@ -211,9 +211,9 @@ func (a answer) values() (*receipt.Receipt, error) {
 	case absent:
 		return nil, receipt.ErrAbsent
 	case noBody:
-		return &receipt.Receipt{Reference: a.reference(), Response: receipt.Response{StatusCode: http.StatusAccepted}}, nil
+		return &receipt.Receipt{Reference: a.reference(), StatusCode: http.StatusAccepted}, nil
 	}
-	return &receipt.Receipt{Reference: a.reference(), Response: receipt.Response{StatusCode: http.StatusOK, Body: []byte(a.String())}}, nil
+	return &receipt.Receipt{Reference: a.reference(), StatusCode: http.StatusOK, Body: []byte(a.String())}, nil
 }
 
 func (s setup) contract() receipt.Contract {
@@ -320,7 +320,7 @@ func (s setup) perform(log *tape, svc *engine.Service) (engine.Outcome, error) {
 	e := s.engine(log, svc)
 	switch s.api {
 	case viaDo:
-		return e.Do(ctx, jobID, engine.Request{Name: actionName, Request: history.Request{Intent: s.intent()}})
+		return e.Do(ctx, jobID, engine.Request{Name: actionName, Intent: s.intent()})
 	case viaRun:
 		ctx, recovery, err := e.BeginRecovery(ctx, jobID, false)
 		if err != nil {

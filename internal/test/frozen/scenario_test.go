@@ -45,10 +45,11 @@ func (j *job) add(typ, action, digest string, detail any) *job {
 
 	j.Events++
 	j.Last = ids.Event(j.Job, j.attempt, fmt.Sprintf("00000000-0000-4000-8000-%012d", j.attempt), j.Events)
-	j.Records = append(j.Records, store.Record{CommitMS: epoch.UnixMilli(), Event: store.Event{
-		JobID: j.Job, EventID: j.Last, Attempt: j.attempt, Step: j.Events, Type: typ,
+	j.Records = append(j.Records, store.Record{
+		CommitMS: epoch.UnixMilli(),
+		JobID:    j.Job, EventID: j.Last, Attempt: j.attempt, Step: j.Events, Type: typ,
 		ActionID: action, PayloadDigest: digest, EmittedAtMS: epoch.UnixMilli(), Detail: text,
-	}})
+	})
 	return j
 }
 
@@ -124,8 +125,8 @@ func (j *job) erase() *job {
 
 // scenario returns the jobs of a frozen log. Together they use every event type and stored key.
 func scenario(t *testing.T) []*job {
-	slowDown := history.Hold{Reason: receipt.ReasonThrottled, Unsent: true, WaitMS: 1000, ResponseDoc: history.ResponseDoc{Code: 429, Body: "slow down"}}
-	empty := func(id string) *job { return &job{t: t, History: store.History{Job: id}} }
+	slowDown := history.Hold{Reason: receipt.ReasonThrottled, Unsent: true, WaitMS: 1000, Code: 429, Body: "slow down"}
+	empty := func(id string) *job { return &job{t: t, Job: id} }
 	sent := func(id string, terms history.Terms) *job {
 		return empty(id).claim(billingClaim).request("charge", charge(terms))
 	}
@@ -137,13 +138,15 @@ func scenario(t *testing.T) []*job {
 
 	none := history.Terms{}
 	forever := history.Terms{KeyTTL: receipt.Forever, Replays: true}
-	created := receipt.Receipt{Reference: "ch_1", Response: receipt.Response{
+	created := receipt.Receipt{
+		Reference:  "ch_1",
 		StatusCode: 201, Header: http.Header{"Content-Type": {"application/json"}}, Body: []byte(`{"id":"ch_1"}`),
-	}}
-	found := receipt.Receipt{Reference: "ch_1", Response: receipt.Response{StatusCode: 200, Body: []byte{0xff, 0}, Indirect: true}}
-	declined := history.Hold{Reason: receipt.ReasonRejected, Message: "status 402", ResponseDoc: history.ResponseDoc{
+	}
+	found := receipt.Receipt{Reference: "ch_1", StatusCode: 200, Body: []byte{0xff, 0}, Indirect: true}
+	declined := history.Hold{
+		Reason: receipt.ReasonRejected, Message: "status 402",
 		Code: 402, Header: map[string]string{"Content-Type": "text/plain"}, Body: "card declined",
-	}}
+	}
 	unknown := history.Hold{
 		Reason: receipt.ReasonNoLookup, Message: "timeout", MayHaveArrived: true, Manual: true,
 		Where: "Dashboard, Payments", KeyHeader: "Idempotency-Key",
@@ -195,18 +198,18 @@ func scenario(t *testing.T) []*job {
 		empty("canceled").claim(history.Claim{}).request("charge", charge(none)).
 			claim(history.Claim{}).reject(history.Hold{Reason: receipt.ReasonCanceled, Message: "order withdrawn", By: "ada"}),
 		empty("every-request-line").claim(billingClaim).request("upload", everyLine).
-			receipt(store.ActionConfirmed, receipt.Receipt{By: "ada", Response: receipt.Response{StatusCode: 200, BodyOmitted: true}}),
+			receipt(store.ActionConfirmed, receipt.Receipt{By: "ada", StatusCode: 200, BodyOmitted: true}),
 		empty("every-term").claim(history.Claim{}).request("charge", charge(none)).
 			claim(history.Claim{Worker: billingClaim.Worker, Terms: &everyTerm}).
 			held(history.Hold{Reason: receipt.ReasonKeyExpired, MayHaveArrived: true, Manual: true, Terms: &everyTerm}).
 			decide(history.Resolution{Decision: history.Reject, By: "ada", Reason: "not on the statement"}),
 		empty("plain-request").claim(history.Claim{Worker: "recovery", LeaseMS: 5000}).
-			request("note", history.Request{Intent: intent.Intent{Payload: []byte("grüße")}}).receipt(store.ActionConfirmed, receipt.Receipt{}),
+			request("note", history.Request{Payload: []byte("grüße")}).receipt(store.ActionConfirmed, receipt.Receipt{}),
 		sent("object-failed", history.Terms{Judged: true}).pending(created, history.PendingTerms{LimitMS: 60_000}).claim(billingClaim).
 			reject(history.Hold{
 				Reason: receipt.ReasonRejected, From: history.FromLookup, Reference: "ch_1", MayHaveArrived: true,
-				Objects:     history.Objects{Failed: []string{"ch_1"}, Judged: true},
-				ResponseDoc: history.ResponseDoc{Code: 200, Base64: "/wA=", Indirect: true},
+				Failed: []string{"ch_1"}, Judged: true,
+				Code: 200, Base64: "/wA=", Indirect: true,
 			}),
 
 		// Jobs of Worker.Job.
@@ -243,10 +246,10 @@ func scenario(t *testing.T) []*job {
 			held(history.Hold{Reason: receipt.ReasonUnknownTarget, Unsent: true, WaitMS: 5000, LeftSandbox: true}).
 			decide(history.Resolution{Decision: history.Retry, By: "ada", Reason: "a real order"}),
 		sent("send-throttled", none).held(history.Hold{
-			Reason: receipt.ReasonThrottled, Unsent: true, WaitMS: 2000, RetryAfterMS: 2000, ResponseDoc: history.ResponseDoc{Code: 429, Omitted: true},
+			Reason: receipt.ReasonThrottled, Unsent: true, WaitMS: 2000, RetryAfterMS: 2000, Code: 429, Omitted: true,
 		}),
 		sent("send-throttled-again", none).held(slowDown).held(history.Hold{
-			Reason: receipt.ReasonThrottled, Unsent: true, WaitMS: 2000, Repeated: true, ResponseDoc: history.ResponseDoc{Code: 429, Omitted: true},
+			Reason: receipt.ReasonThrottled, Unsent: true, WaitMS: 2000, Repeated: true, Code: 429, Omitted: true,
 		}),
 
 		// Open jobs that a worker must not send.
@@ -267,7 +270,7 @@ func scenario(t *testing.T) []*job {
 		sent("keep-pending", history.Terms{Settles: time.Minute, Judged: true}).
 			claim(history.Claim{Worker: billingClaim.Worker, Absent: true}).claim(billingClaim).
 			pending(created, history.PendingTerms{
-				Unsent: true, LimitMS: 3_600_000, WaitMS: 1000, AfterProof: true, Objects: history.Objects{Failed: []string{"ch_0"}, Judged: true},
+				Unsent: true, LimitMS: 3_600_000, WaitMS: 1000, AfterProof: true, Failed: []string{"ch_0"}, Judged: true,
 			}),
 		sent("keep-contradicted", none).reject(declined).claim(history.Claim{}).
 			held(history.Hold{Reason: receipt.ReasonContradicted, From: history.FromReport, Reference: "ch_2", Manual: true}),
@@ -297,7 +300,7 @@ func fill(t *testing.T, log store.WorkerStore) {
 		j.write(log)
 	}
 
-	deleted := &job{t: t, History: store.History{Job: "deleted"}}
+	deleted := &job{t: t, Job: "deleted"}
 	deleted.claim(billingClaim).request("charge", charge(history.Terms{})).receipt(store.ActionConfirmed, receipt.Receipt{}).write(log)
 	require.NoError(t, log.Delete(t.Context(), "deleted"))
 
@@ -308,6 +311,6 @@ func fill(t *testing.T, log store.WorkerStore) {
 // writeUndelivered adds a job to a SQL log that queues outcomes, but has no callback to deliver
 // them.
 func writeUndelivered(t *testing.T, log store.WorkerStore) {
-	j := &job{t: t, History: store.History{Job: sqlOnly + "undelivered"}}
+	j := &job{t: t, Job: sqlOnly + "undelivered"}
 	j.claim(billingClaim).request("charge", charge(history.Terms{})).receipt(store.ActionConfirmed, receipt.Receipt{Reference: "ch_1"}).write(log)
 }

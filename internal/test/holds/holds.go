@@ -44,7 +44,7 @@ var kinds = []kind{
 	}, {
 		"order", "charge", "payments", "/charges", func(i int) any { return map[string]any{"amount": 1799 + i, "customer": names[i%len(names)]} },
 		history.Terms{KeyTTL: 24 * time.Hour},
-		history.Hold{Reason: receipt.ReasonTransport, Message: "status 503", From: "lookup", Unsent: true, KeyHeader: "Idempotency-Key", ResponseDoc: history.ResponseDoc{Code: 503}},
+		history.Hold{Reason: receipt.ReasonTransport, Message: "status 503", From: "lookup", Unsent: true, KeyHeader: "Idempotency-Key", Code: 503},
 	}, {
 		"parcel", "label", "shipping", "/labels", func(i int) any { return map[string]any{"parcel": i, "weight": 2.4} },
 		history.Terms{KeyTTL: time.Hour},

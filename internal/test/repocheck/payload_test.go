@@ -76,7 +76,7 @@ func fill(v reflect.Value, payload string) {
 	case v.Type() == reflect.TypeFor[[]byte]():
 		v.SetBytes([]byte(payload))
 	case v.Type() == reflect.TypeFor[[]store.Record]():
-		v.Set(reflect.ValueOf([]store.Record{{Event: store.Event{Detail: payload}}}))
+		v.Set(reflect.ValueOf([]store.Record{{Detail: payload}}))
 	case v.Kind() == reflect.Struct:
 		for i := range v.NumField() {
 			if v.Type().Field(i).Name == "Detail" {

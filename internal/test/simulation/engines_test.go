@@ -84,7 +84,7 @@ func (p *process) call(job string) {
 }
 
 func (p *process) want(name string) engine.Request {
-	return engine.Request{Name: name, Request: history.Request{Intent: p.request(name)}}
+	return engine.Request{Name: name, Intent: p.request(name)}
 }
 
 // settle takes a job's first open action as far as it goes.

@@ -31,7 +31,7 @@ func newEngine(log store.WorkerStore, name string, contract receipt.Contract, fi
 	}})
 }
 
-var charge = engine.Request{Name: "charge", Request: history.Request{Intent: intent.POST("bank", "/charges", nil)}}
+var charge = engine.Request{Name: "charge", Intent: intent.POST("bank", "/charges", nil)}
 
 func nothing() {}
 
