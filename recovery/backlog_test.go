@@ -72,10 +72,11 @@ func TestOutageLeavesBacklogUnsent(t *testing.T) {
 			}
 
 			jobs := l.placeInOrder(300)
-			l.run()
+			stop := l.run()
 			time.Sleep(9*time.Minute + 30*time.Second)
 			isDown.Store(false)
 			time.Sleep(5 * time.Minute)
+			stop()
 
 			require.Equal(t, 50, l.inDoubt(jobs), "five for each pass")
 			require.Len(t, l.charges, 250)

@@ -338,8 +338,9 @@ func TestRetryPanics(t *testing.T) {
 
 		// The claims that Retry has seen stay in doubt.
 		l.opts.Retry = sendClaim
-		l.run()
+		stop = l.run()
 		time.Sleep(4 * time.Minute)
+		stop()
 		require.Len(t, l.charges, 7)
 		require.Equal(t, receipt.ReasonNoLookup, l.hold(jobs[0]).Reason)
 	})

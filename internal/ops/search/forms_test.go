@@ -17,6 +17,7 @@ import (
 	"github.com/intentlog/intentlog/internal/ops/search"
 	"github.com/intentlog/intentlog/internal/ops/table"
 	"github.com/intentlog/intentlog/internal/test/opstest"
+	"github.com/intentlog/intentlog/internal/test/testenv"
 	"github.com/intentlog/intentlog/store/memstore"
 )
 
@@ -49,6 +50,7 @@ func (p payment) forms(locale language.Tag) []string {
 }
 
 func TestFormsOfNumbers(t *testing.T) {
+	testenv.Sweep(t)
 	t.Parallel()
 	random := rand.New(rand.NewPCG(3, 4))
 	w := opstest.Open(t, memstore.New(nil), intentlog.Target{Send: opstest.Lose})
