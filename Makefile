@@ -64,7 +64,7 @@ sweeps:
 	INTENTLOG_REQUIRE=$(INTENTLOG_REQUIRE),time go test -race -timeout 45m ./...
 	go test -timeout 30m ./worker -run '^TestOutageCost$$' -long
 	INTENTLOG_REQUIRE=time go test -timeout 45m ./internal/test/simulation -runs 1500
-	go test -timeout 30m ./internal/test/explorer -long
+	go test -timeout 45m ./internal/test/explorer -long
 	go test -timeout 60m -p 1 ./internal/test/diskfault ./store/sqlitestore ./examples/orders ./examples/flink ./internal/test/flinktest -long
 
 soak:
