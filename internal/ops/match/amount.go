@@ -85,9 +85,13 @@ func (d decimal) mayBeIn(f *folded) bool {
 		return false
 	}
 
-	for start := range f.indexes([]byte(d.whole + d.fraction)) {
+	for start := range f.indexes([]byte(d.whole)) {
 		point := start + len(d.whole)
 		end := point + len(d.fraction)
+		if end > len(f.chars) || string(f.chars[point:end]) != d.fraction {
+			continue
+		}
+
 		for isInNumber(f, end) && f.chars[end] == '0' {
 			end++
 		}

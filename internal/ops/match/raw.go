@@ -106,7 +106,7 @@ func (m *Matcher) isInRaw(text string) bool {
 
 // see returns the better of seen and the best rating that a term can have in the raw text.
 func (m *Matcher) see(t *term, text string, seen rating) rating {
-	if seen.IsFound() {
+	if seen.IsFound() && seen.isLong {
 		return seen
 	}
 
@@ -114,7 +114,7 @@ func (m *Matcher) see(t *term, text string, seen rating) rating {
 	note := func(r rating) {
 		isLong := (seen.Grade != None && seen.isLong) || (r.Grade != None && r.isLong)
 		seen = seen.or(r)
-		seen.isLong = isLong || seen.IsFound()
+		seen.isLong = isLong
 	}
 	note(m.atBest(t, text))
 	for _, c := range t.cores {
