@@ -110,7 +110,8 @@ func (m *Matcher) see(t *term, text string, seen rating) rating {
 		return seen
 	}
 
-	// Its value may turn out to have only the longer of two readings.
+	// A short core can rate better than a long one here, and then turn out not to be in any value. So
+	// the term counts as long if any long form of it was seen.
 	note := func(r rating) {
 		isLong := (seen.Grade != None && seen.isLong) || (r.Grade != None && r.isLong)
 		seen = seen.or(r)
