@@ -25,6 +25,7 @@ func answerAll(status int) func(*http.Request) *http.Response {
 }
 
 func TestReviewIsAnnouncedOnce(t *testing.T) {
+	t.Parallel()
 	runLoop(t, "lookups flap", func(t *testing.T, l *watchedLoop) {
 		l.target.Contract.KeyTTL = 0
 		l.opts.Interval = 15 * time.Minute
@@ -138,6 +139,7 @@ func TestStalled(t *testing.T) {
 }
 
 func TestPauseIsOneWarning(t *testing.T) {
+	t.Parallel()
 	for _, isCron := range []bool{false, true} {
 		runLoop(t, fmt.Sprint("cron=", isCron), func(t *testing.T, l *watchedLoop) {
 			l.gateway = answerAll(http.StatusTooManyRequests)

@@ -47,6 +47,7 @@ func (s *shop) breakJobs(jobs []string, status int) {
 }
 
 func TestOutageLeavesBacklogUnsent(t *testing.T) {
+	t.Parallel()
 	for _, trouble := range []string{"503", "503 or 429", "no token", "panic"} {
 		runLoop(t, trouble, func(t *testing.T, l *watchedLoop) {
 			var isDown atomic.Bool
@@ -115,6 +116,7 @@ func TestOperatorsRetriesAreNotSpentOnAnOutage(t *testing.T) {
 
 // In each case, one pass must try every request.
 func TestBacklogDoesNotWaitNeedlessly(t *testing.T) {
+	t.Parallel()
 	all := func(jobs []string) []string { return jobs }
 	for name, c := range map[string]struct {
 		contract receipt.Contract

@@ -58,6 +58,7 @@ func (s *shop) failFor(firstResult error) (job string) {
 
 func TestRecoverBacksOff(t *testing.T) {
 	testenv.Long(t)
+	t.Parallel()
 	for _, interval := range []time.Duration{time.Minute, 5 * time.Second} {
 		runShop(t, fmt.Sprint(interval), func(t *testing.T, s *shop) {
 			testenv.Sweep(t)
@@ -95,6 +96,7 @@ func TestFirstTenRetriesAreNotDelayed(t *testing.T) {
 }
 
 func TestWhileRecoverBacksOff(t *testing.T) {
+	t.Parallel()
 	runShop(t, "", func(t *testing.T, s *shop) {
 		job := s.failFor(receipt.ErrUnprocessed)
 		hold := s.hold(job)
@@ -128,6 +130,7 @@ func TestWhileRecoverBacksOff(t *testing.T) {
 
 func TestBackoffDelaysOnlyTheLoopsRetry(t *testing.T) {
 	testenv.Long(t)
+	t.Parallel()
 	runShop(t, "Alone", func(t *testing.T, s *shop) {
 		s.failFor(receipt.ErrUnprocessed)
 		opts := s.options()
@@ -176,6 +179,7 @@ func TestBackoffDelaysOnlyTheLoopsRetry(t *testing.T) {
 // The service recovers three minutes before it is too late, which is less than the backoff.
 func TestBackoffLeavesTimeForRetry(t *testing.T) {
 	testenv.Long(t)
+	t.Parallel()
 	const lifetime = 12 * time.Hour
 	for _, limit := range []string{"expiry", "key"} {
 		runShop(t, limit, func(t *testing.T, s *shop) {
@@ -309,6 +313,7 @@ func TestRepeatedLookupDoesNotStarveResend(t *testing.T) {
 // Requests work again, but two lookups in three fail, each in its own way. Every such change of
 // reason records a new hold.
 func TestFailingLookupDoesNotRestartBackoff(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := newShop(t)
 		job := s.failFor(errReset)

@@ -137,6 +137,7 @@ func TestGuideGatewayThatResends(t *testing.T) {
 
 // The service answers 402 for an hour, until our account has credit again.
 func TestGuideOutOfCredit(t *testing.T) {
+	t.Parallel()
 	byBody := func(_ receipt.Request, resp receipt.Response) (*receipt.Receipt, error) {
 		if strings.Contains(string(resp.Body), "out_of_credit") {
 			return nil, receipt.ErrUnprocessed
@@ -182,6 +183,7 @@ func TestGuideOutOfCredit(t *testing.T) {
 // The service creates an object under an ID that we choose, and refuses to create it again. The
 // first response is lost.
 func TestGuideRefusedRepeat(t *testing.T) {
+	t.Parallel()
 	alreadyExists := func(r receipt.Request, resp receipt.Response) (*receipt.Receipt, error) {
 		if r.MayHaveArrived && (resp.StatusCode == http.StatusConflict || resp.StatusCode == http.StatusPreconditionFailed) {
 			return &receipt.Receipt{}, nil
@@ -273,6 +275,7 @@ func TestGuideKeyInPath(t *testing.T) {
 // A service gets one retry at a time, so 200 that hang for 30 seconds each keep it busy for 100
 // minutes. Only a target on the same host has to wait.
 func TestGuideHangingService(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		mailBase   string // empty for that of the payments
 		usesWorker bool

@@ -237,6 +237,7 @@ func TestDecisionAndApplyShowSameMessage(t *testing.T) {
 
 // An operator who renews the key may be spared the decision.
 func TestExpiredHoldShowsRefusedLookup(t *testing.T) {
+	t.Parallel()
 	withBothAPIs(t, "", func(t *testing.T, s *shop) {
 		s.gateway = func(*http.Request) *http.Response { return respond(http.StatusUnauthorized, "{}") }
 		s.expires = time.Now().Add(time.Minute)

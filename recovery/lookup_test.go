@@ -49,6 +49,7 @@ var keyInPath = receipt.Contract{
 
 // The response to a charge is lost, and the router answers each lookup with 404.
 func TestSlashInLookupPath(t *testing.T) {
+	t.Parallel()
 	for _, reason := range []receipt.Reason{receipt.ReasonNoLookup, receipt.ReasonExpired} {
 		withBothAPIs(t, string(reason), func(t *testing.T, s *shop) {
 			inQuery := s.target.Contract.Lookup
@@ -79,6 +80,7 @@ func TestSlashInLookupPath(t *testing.T) {
 
 // A request is lost. Each of these contracts still retries it.
 func TestSlashRemedies(t *testing.T) {
+	t.Parallel()
 	for name, change := range map[string]func(*receipt.Contract){
 		"UUIDKey": func(c *receipt.Contract) { c.HTTP.Key = receipt.UUIDKey(nil) },
 		"query":   func(c *receipt.Contract) { c.Lookup = lookuptest.Trusting("/charges/lookup?key=") },
@@ -97,6 +99,7 @@ func TestSlashRemedies(t *testing.T) {
 // Another router might still find the effect, so InDoubt must not act before SettlesWithin has
 // passed.
 func TestSlashDelaysInDoubt(t *testing.T) {
+	t.Parallel()
 	for setting, want := range map[intentlog.InDoubt]error{intentlog.AtLeastOnce: nil, intentlog.AtMostOnce: intentlog.ErrAbandoned} {
 		synctest.Test(t, func(t *testing.T) {
 			s := newShop(t)
@@ -129,6 +132,7 @@ var byState = receipt.ByField("state", map[string]error{"": nil, "queued": recei
 // A card is charged and the response is lost. For an hour, lookups then get a body that isn't a
 // charge.
 func TestLookupWithoutID(t *testing.T) {
+	t.Parallel()
 	const noID = `lookup: the response has no ID in the field "id"`
 	for body, want := range map[string]struct {
 		reason  receipt.Reason
@@ -165,6 +169,7 @@ func TestLookupWithoutID(t *testing.T) {
 // The response is lost. One lookup says "queued" without an ID, and the others fail until the
 // payout is done.
 func TestPendingWithoutIDIsNotResent(t *testing.T) {
+	t.Parallel()
 	for name, allowResend := range map[string]func(*intentlog.Target){
 		"AtLeastOnce": func(target *intentlog.Target) { target.InDoubt = intentlog.AtLeastOnce },
 		"Repeatable":  func(target *intentlog.Target) { target.Contract.Repeatable = true },

@@ -70,6 +70,7 @@ func requirePaused(t *testing.T, err error) *intentlog.HeldError {
 }
 
 func TestPausedCallIsSentAfterResume(t *testing.T) {
+	t.Parallel()
 	withBothAPIs(t, "", func(t *testing.T, s *shop) {
 		s.start()
 		s.pauseTarget("Payments")
@@ -182,6 +183,7 @@ func TestPauseKeepsLookingUp(t *testing.T) {
 }
 
 func TestTimeGoesOnDuringPause(t *testing.T) {
+	t.Parallel()
 	withBothAPIs(t, "", func(t *testing.T, s *shop) {
 		inDoubt := s.place("doubt", 1, errors.New("timeout"))[0]
 		s.expires = time.Now().Add(time.Hour)

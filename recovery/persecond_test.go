@@ -16,6 +16,7 @@ import (
 
 // Calls arrive at twice the limit, and their callers give up after two seconds.
 func TestPerSecondWithImpatientCallers(t *testing.T) {
+	t.Parallel()
 	const patience = 2*time.Second + 50*time.Millisecond // Nobody leaves at the very moment of a turn.
 	for _, hasDeadline := range []bool{true, false} {
 		for _, runs := range []bool{true, false} {
@@ -46,6 +47,7 @@ func TestPerSecondWithImpatientCallers(t *testing.T) {
 
 // While the lookup is down, a queue keeps redelivering 60 orders whose responses were lost.
 func TestPerSecondWithAbandonedLookups(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := newShop(t)
 		s.target.PerSecond = 1
@@ -79,6 +81,7 @@ func TestPerSecondWithAbandonedLookups(t *testing.T) {
 // Orders arrive at twice the limit, so the oldest in the backlog is always about to expire.
 func TestPerSecondWithExpiringBacklog(t *testing.T) {
 	testenv.Long(t)
+	t.Parallel()
 	for _, kind := range []string{"HTTP", "function"} {
 		runShop(t, kind, func(t *testing.T, s *shop) {
 			if kind == "function" {

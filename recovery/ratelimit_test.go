@@ -96,6 +96,7 @@ func hang(r *http.Request) *http.Response {
 // 150 lookups and 150 retries need ten minutes' worth of the limit.
 func TestRateLimitBacklog(t *testing.T) {
 	testenv.Long(t)
+	t.Parallel()
 	for name, limit := range thirtyAMinute {
 		withBothAPIs(t, name, func(_ *testing.T, s *shop) {
 			s.gateway = limit()
@@ -127,6 +128,7 @@ func TestRateLimitWithoutBurst(t *testing.T) {
 // processed.
 func TestLimiterWithOtherStatus(t *testing.T) {
 	testenv.Long(t)
+	t.Parallel()
 	for _, status := range []int{http.StatusServiceUnavailable, http.StatusForbidden} {
 		withBothAPIs(t, fmt.Sprint(status, "/one request"), func(t *testing.T, s *shop) {
 			s.gateway = withStatus(status, tokenBucket(time.Second, 1))
@@ -295,6 +297,7 @@ func TestThrottledRetryOutlivesKey(t *testing.T) {
 }
 
 func TestThrottledLookupAllowsNoRetry(t *testing.T) {
+	t.Parallel()
 	withBothAPIs(t, "", func(t *testing.T, s *shop) {
 		s.gateway = throttle("GET", 2*time.Second)
 		for i := range 40 { // The process has crashed, so the first holds come from the lookups.
@@ -308,6 +311,7 @@ func TestThrottledLookupAllowsNoRetry(t *testing.T) {
 }
 
 func TestThrottledLookupKeepsHold(t *testing.T) {
+	t.Parallel()
 	for reason, settles := range map[receipt.Reason]time.Duration{receipt.ReasonUnsafeRetry: 0, receipt.ReasonInFlight: 24 * time.Hour} {
 		withBothAPIs(t, string(reason), func(t *testing.T, s *shop) {
 			var lookups atomic.Int32
@@ -335,6 +339,7 @@ func TestThrottledLookupKeepsHold(t *testing.T) {
 // The checks of an old hold are up to an hour apart. A throttled lookup must not cost another such
 // wait, because the intent could expire unsent.
 func TestThrottledLookupIsRepeatedSoon(t *testing.T) {
+	t.Parallel()
 	withBothAPIs(t, "", func(t *testing.T, s *shop) {
 		s.target.Contract.KeyTTL = 0
 		s.target.Contract.SettlesWithin = 3 * time.Hour
@@ -360,6 +365,7 @@ func TestThrottledLookupIsRepeatedSoon(t *testing.T) {
 
 // The first lookup is told to wait for an hour.
 func TestRunFollowsRetryAfterOfLookup(t *testing.T) {
+	t.Parallel()
 	for name, row := range map[string]struct{ keyTTL, expires, wait time.Duration }{
 		"in full":            {24 * time.Hour, 24 * time.Hour, time.Hour},
 		"half of the key":    {20 * time.Minute, 24 * time.Hour, 9 * time.Minute}, // without the Margin
@@ -389,6 +395,7 @@ func TestRunFollowsRetryAfterOfLookup(t *testing.T) {
 }
 
 func TestRecoverWithHangingTarget(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := newShop(t)
 		s.gateway = hang
@@ -416,6 +423,7 @@ func TestRecoverWithHangingTarget(t *testing.T) {
 }
 
 func TestRecoverStopsAsking(t *testing.T) {
+	t.Parallel()
 	var answers atomic.Int32
 	for name, row := range map[string]struct {
 		setUp func(*shop)
@@ -468,6 +476,7 @@ func TestRecoverStopsAsking(t *testing.T) {
 
 // A skipped lookup before a resend could cause a second charge.
 func TestRecoverKeepsAskingForOperators(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := newShop(t)
 		s.gateway = func(r *http.Request) *http.Response {
@@ -510,6 +519,7 @@ func TestOldHoldsDontStarveNewOrders(t *testing.T) {
 // Delaying a target after a throttled lookup, or sleeping in Recover, would drain more backlogs.
 // These are the programs that would pay for it.
 func TestLookupsDelayNobodyElse(t *testing.T) {
+	t.Parallel()
 	withBothAPIs(t, "intents that expire", func(_ *testing.T, s *shop) {
 		s.gateway = throttle("GET", time.Hour)
 		s.place("old", 50, errReset)
@@ -574,6 +584,7 @@ func (s *shop) pace() *rate.Limiter {
 // Without pacing, the lookups of "many holds" and "no keys" use up each of the limits on every pass
 // of Recover.
 func TestPacing(t *testing.T) {
+	t.Parallel()
 	backlogs := map[string]func(*shop) []string{
 		"lost requests": func(s *shop) []string { return s.place("order", 150, errReset) },
 		"many holds": func(s *shop) []string {
@@ -609,6 +620,7 @@ func TestPacing(t *testing.T) {
 // Each lookup reads five pages, and waits in line for each. If it timed out, the loop would never
 // finish, and AtLeastOnce would resend.
 func TestPacingKeepsLookupsWorking(t *testing.T) {
+	t.Parallel()
 	withBothAPIs(t, "", func(_ *testing.T, s *shop) {
 		lastPage := s.target.Contract.Lookup
 		s.target.Contract.Lookup = func(ctx context.Context, r receipt.Request) (*receipt.Receipt, error) {
@@ -636,6 +648,7 @@ func TestPacingKeepsLookupsWorking(t *testing.T) {
 
 // Nothing fails, and orders arrive at two thirds of the limit.
 func TestPacingCostsNoOrders(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := newShop(t)
 		s.usesWorker = true
@@ -656,6 +669,7 @@ func TestPacingCostsNoOrders(t *testing.T) {
 // Orders arrive faster than the limiter allows, so some must expire. If those used up their turns,
 // all would. PerSecond keeps most of them out of the line, and wastes a few turns at random.
 func TestPacingUnderOverload(t *testing.T) {
+	t.Parallel()
 	for hasPerSecond, maxWasted := range map[bool]float64{false: 0.05, true: 0.2} {
 		synctest.Test(t, func(t *testing.T) {
 			s := newShop(t)
@@ -696,6 +710,7 @@ func (s *shop) pacedWorkers(n int) (workers []*worker.Worker) {
 // Without PerSecond, the line would stay longer than that, and most turns would go to callers that
 // have left.
 func TestPacingRecoversFromBurst(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		workers  int
 		patience time.Duration
@@ -731,6 +746,7 @@ func TestPacingRecoversFromBurst(t *testing.T) {
 }
 
 func TestPacingWithSeveralWorkers(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := newShop(t)
 		s.gateway = fixedWindow()

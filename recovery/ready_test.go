@@ -133,6 +133,7 @@ var (
 // However a check fails, nothing is sent and nothing is proved. The contract allows no retry, so
 // the request is only sent later if the log knows that.
 func TestReadyKeepsRequestUnsent(t *testing.T) {
+	t.Parallel()
 	returns := func(err error) func(*testing.T) error { return func(*testing.T) error { return err } }
 	for failure, fail := range map[string]func(*testing.T) error{
 		"error":       returns(errNotReady),
@@ -517,6 +518,7 @@ func TestSlowReadyObeysLimits(t *testing.T) {
 // A probe that would cost a review is made only every five minutes, but one that stops at the check
 // is free.
 func TestReadyOpensBreaker(t *testing.T) {
+	t.Parallel()
 	runShop(t, "", func(t *testing.T, s *shop) {
 		c := s.failReady()
 		w := s.openWorker()
@@ -608,6 +610,7 @@ func TestRecoverChecksEachTargetOnce(t *testing.T) {
 
 func TestWaitingForReadyDoesNotGrowLog(t *testing.T) {
 	testenv.Long(t)
+	t.Parallel()
 	withBothAPIs(t, "", func(t *testing.T, s *shop) {
 		c := s.failReady()
 		require.Error(t, s.submit(order))

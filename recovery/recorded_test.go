@@ -18,6 +18,7 @@ import (
 )
 
 func TestRecordedOutlastsRetries(t *testing.T) {
+	t.Parallel()
 	withBothAPIs(t, "", func(t *testing.T, s *shop) {
 		recorded := time.Now()
 		var calls atomic.Int32

@@ -31,6 +31,7 @@ func (s *shop) refuse(status int) {
 // An error with status 200 is only a guess, so like an unlisted 400 it must lead neither to another
 // request nor to ErrNoEffect, whatever the contract promises.
 func TestErrorWithStatus200IsHeld(t *testing.T) {
+	t.Parallel()
 	for name, setUp := range map[string]func(*receipt.Contract, *intent.Intent){
 		"no promise":    func(*receipt.Contract, *intent.Intent) {},
 		"KeyTTL":        func(c *receipt.Contract, _ *intent.Intent) { c.KeyTTL = time.Hour },

@@ -67,6 +67,7 @@ func (s *shop) delayResend(begin delay) (isDelayed *atomic.Bool) {
 // An operator retries because the key makes that safe, but the request can't be sent until the key
 // has expired.
 func TestResendLapsesWithKey(t *testing.T) {
+	t.Parallel()
 	for name, delay := range delays {
 		withBothAPIs(t, name, func(t *testing.T, s *shop) {
 			s.target.Contract.KeyTTL = 10 * time.Minute
@@ -146,6 +147,7 @@ func TestLapsedResendWithInDoubt(t *testing.T) {
 }
 
 func TestDelayedResendIsStillSent(t *testing.T) {
+	t.Parallel()
 	for name, change := range map[string]func(*intentlog.Target){
 		"no key":      func(t *intentlog.Target) { t.Contract.KeyTTL = 0 },
 		"valid key":   func(t *intentlog.Target) { t.Contract.KeyTTL = 24 * time.Hour },

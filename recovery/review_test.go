@@ -32,6 +32,7 @@ func (s *shop) lostOrder() (job string, pass func(isDown bool)) {
 }
 
 func TestOutageKeepsLateReview(t *testing.T) {
+	t.Parallel()
 	withBothAPIs(t, "", func(t *testing.T, s *shop) {
 		job, pass := s.lostOrder()
 		flicker := func(d time.Duration) {
@@ -87,6 +88,7 @@ func TestOutageWithdrawsEarlyReview(t *testing.T) {
 // Recover asks about only a few of the orders before it gives up on the target. The others must
 // fare like those, and as they do with a Worker.
 func TestOutageWithManyReviews(t *testing.T) {
+	t.Parallel()
 	maintenance := func(*http.Request) *http.Response {
 		resp := tooManyRequests(time.Minute)
 		resp.StatusCode = http.StatusServiceUnavailable

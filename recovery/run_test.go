@@ -212,6 +212,7 @@ func TestServiceWithoutBase(t *testing.T) {
 }
 
 func TestThousandHosts(t *testing.T) {
+	t.Parallel()
 	runLoop(t, "most of them hang", func(t *testing.T, l *watchedLoop) {
 		var scans atomic.Int32
 		l.log = memstore.New(&memstore.Options{Fault: func(op, _ string, _ []store.Event) (before, after error) {
@@ -248,6 +249,7 @@ func TestThousandHosts(t *testing.T) {
 }
 
 func TestRunLogsFailures(t *testing.T) {
+	t.Parallel()
 	errDown := errors.New("the disk is full")
 	for _, op := range []string{"Scan", "Append"} {
 		runLoop(t, op, func(t *testing.T, l *watchedLoop) {

@@ -165,6 +165,7 @@ func TestSendTimeLimits(t *testing.T) {
 }
 
 func TestTargetFields(t *testing.T) {
+	t.Parallel()
 	runShop(t, "MaxResponse is ignored", func(t *testing.T, s *shop) {
 		s.target.MaxResponse = 10
 		s.gateway = func(*http.Request) *http.Response { return respond(200, strings.Repeat("x", 16<<20)) }

@@ -131,6 +131,7 @@ func TestSlowLogSharesReadings(t *testing.T) {
 }
 
 func TestImpatientCallersDelayNobody(t *testing.T) {
+	t.Parallel()
 	runShop(t, "Worker", func(t *testing.T, s *shop) {
 		const delay = 800 * time.Millisecond
 		log := delayedLog{WorkerStore: s.log, before: func(ctx context.Context, _ logCall) error { return backoff.Sleep(ctx, delay) }}

@@ -37,6 +37,7 @@ func TestCancelWithoutStopGoesOn(t *testing.T) {
 }
 
 func TestStoppedRequestIsNeverSent(t *testing.T) {
+	t.Parallel()
 	for name, row := range map[string]struct {
 		change  func(*shop)
 		arrived bool
@@ -82,6 +83,7 @@ func TestStoppedRequestIsNeverSent(t *testing.T) {
 }
 
 func TestResendUndoesStop(t *testing.T) {
+	t.Parallel()
 	withBothAPIs(t, "", func(t *testing.T, s *shop) {
 		jobs := s.place("order", 1, errors.New("timeout"))
 		resend := func() {

@@ -101,6 +101,7 @@ func (s *shop) postComments(settlesWithin time.Duration) (lookupStatus *atomic.I
 
 func TestUnexpectedResponseOutweighsAbsence(t *testing.T) {
 	testenv.Long(t)
+	t.Parallel()
 	for settlesWithin, posts := range map[time.Duration]int{0: 1, time.Minute: 2} {
 		for name, inDoubt := range map[string]intentlog.InDoubt{"default": 0, "AtLeastOnce": intentlog.AtLeastOnce} {
 			withBothAPIs(t, fmt.Sprint(settlesWithin, "/", name), func(t *testing.T, s *shop) {
@@ -227,6 +228,7 @@ func TestResendFollowsRedirect(t *testing.T) {
 
 // A response is lost, and lookups get a 403 for ten minutes.
 func TestLookupThrottledWith403(t *testing.T) {
+	t.Parallel()
 	quota := func(remaining string, reset time.Duration) http.Header {
 		return http.Header{"X-Ratelimit-Remaining": {remaining}, "X-Ratelimit-Reset": {fmt.Sprint(time.Now().Add(reset).Unix())}}
 	}
@@ -276,6 +278,7 @@ func TestLookupThrottledWith403(t *testing.T) {
 // Some services put Retry-After: 0 on every response. If that made a 403 look like a rate limit,
 // the hold would forget that the request was forbidden.
 func TestZeroRetryAfterIsNoRateLimit(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := newShop(t)
 		s.usesWorker = true

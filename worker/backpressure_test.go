@@ -33,6 +33,7 @@ func (s throttledStore) Append(ctx context.Context, job string, after store.Head
 
 // While OnOutcome is stalled, a call still returns its recorded success before its deadline.
 func TestBackpressureRespectsDeadline(t *testing.T) {
+	t.Parallel()
 	for name, perform := range map[string]func(context.Context, *worker.Worker) error{
 		"Do": func(ctx context.Context, w *worker.Worker) error {
 			_, err := w.Do(ctx, "order", "charge", pay(1))

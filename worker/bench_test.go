@@ -122,6 +122,7 @@ func benchClient(b *testing.B, url string, client *http.Client, w *worker.Worker
 
 // A job that is read again for each of its actions would cost quadratic time.
 func TestDoManyActions(t *testing.T) {
+	t.Parallel()
 	svc := &fakeService{}
 	st := memstore.New(nil)
 	loads := 0

@@ -300,6 +300,7 @@ func TestOnlyRateLimitLetsCallersPassBreaker(t *testing.T) {
 // A 429 says nothing about an outage, so its tenant doesn't have to queue for probes with the
 // broken ones.
 func TestThrottledTenantIsNotTakenForBroken(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var throttled sync.Once
 		svc := &mailService{failure: func(r *http.Request) (code int) {

@@ -336,6 +336,7 @@ func TestCallSecrets(t *testing.T) {
 
 // The outcome doesn't wait for a reader, whatever the size and the kind of the response.
 func TestCallResponseNotRead(t *testing.T) {
+	t.Parallel()
 	for name, row := range map[string]struct {
 		contentType string
 		size        int
@@ -359,6 +360,7 @@ func TestCallResponseNotRead(t *testing.T) {
 
 // A reader that is slow gets all of a response that is too long to keep.
 func TestCallLongResponseReadSlowly(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		const size = 40 << 20
 		w := open(t, memstore.New(nil), "w", answering(reply(200, strings.Repeat("x", size))).target(receipt.Contract{}))

@@ -83,6 +83,7 @@ func newDelayingLog() *delayingLog {
 // A delayed write that found its job deleted would start the job again, and Run would send its
 // request.
 func TestDelayedWriteDoesNotRestartDeletedJob(t *testing.T) {
+	t.Parallel()
 	type fixture struct {
 		log *delayingLog
 		w   *worker.Worker

@@ -211,6 +211,7 @@ type readerFunc func([]byte) (int, error)
 func (f readerFunc) Read(p []byte) (int, error) { return f(p) }
 
 func TestDoLongResponse(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		limit, lasts time.Duration // of a stream; without a duration, bytes arrive at once and without end
 		want         string
@@ -385,6 +386,7 @@ func TestResponses(t *testing.T) {
 
 // Retry-After proves nothing, but delays the whole target, for up to an hour.
 func TestRetryAfterDelaysTarget(t *testing.T) {
+	t.Parallel()
 	for after, wait := range map[string]time.Duration{"120": 2 * time.Minute, "Fri, 31 Dec 9999 23:59:59 GMT": time.Hour, "1e300": time.Hour} {
 		runBubble(t, after, func(t *testing.T) {
 			svc := answering(reply(503, "", "Retry-After", after), reply(201, ""))
@@ -438,6 +440,7 @@ func TestDoEndlessResponse(t *testing.T) {
 }
 
 func TestDoUnauthorized(t *testing.T) {
+	t.Parallel()
 	// accepting returns a service that takes one token, and counts the requests that it has
 	// accepted.
 	accepting := func(token string, accepted *atomic.Int32) *webService {
@@ -554,6 +557,7 @@ func TestInDoubtWithLookup(t *testing.T) {
 
 // Wrong credentials would have the setting give up on every action.
 func TestInDoubtAfterForbidden(t *testing.T) {
+	t.Parallel()
 	for name, lookup := range map[string]receipt.Lookup{
 		"no_lookup": nil,
 		"absent":    func(context.Context, receipt.Request) (*receipt.Receipt, error) { return nil, receipt.ErrAbsent },
@@ -642,6 +646,7 @@ func TestExpiresInTransport(t *testing.T) {
 }
 
 func TestInDoubtAfterForbiddenBeyondKeyTTL(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		target := answering(reply(403, "")).target(receipt.Contract{KeyTTL: 5 * time.Minute})
 		target.InDoubt = intentlog.AtMostOnce
@@ -667,6 +672,7 @@ func TestResponseHeaderRepeatsSecret(t *testing.T) {
 // A broker refuses an order with 403 for lack of funds, and the funds arrive six hours later.
 func TestForbiddenIsRetriedUnlessRejected(t *testing.T) {
 	testenv.Long(t)
+	t.Parallel()
 	rejecting := keysForDay
 	rejecting.HTTP.ParseResponse = func(_ receipt.Request, resp receipt.Response) (*receipt.Receipt, error) {
 		if resp.StatusCode == http.StatusForbidden {

@@ -278,6 +278,7 @@ func TestDoOversizedReceipt(t *testing.T) {
 
 // Other jobs can evict a job from the worker's cache during its call.
 func TestDoJobEvicted(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		svc := &fakeService{}
 		st := memstore.New(nil)
@@ -420,6 +421,7 @@ func TestDoAfterJobDeleted(t *testing.T) {
 // A message is delivered twice. The first call stalls, while the second one finishes
 // the job and the job is deleted. The first call must not start the job again.
 func TestDoJobDeletedDuringCall(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		svc := &fakeService{}
 		st := memstore.New(nil)

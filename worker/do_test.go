@@ -261,6 +261,7 @@ func cancelAfterAppend(t *testing.T, log *hookStore, w *worker.Worker, job, name
 }
 
 func TestDoCanceledBeforeSend(t *testing.T) {
+	t.Parallel()
 	runBubble(t, "next_call_sends", func(t *testing.T) {
 		svc := &fakeService{}
 		st := memstore.New(nil)
@@ -286,6 +287,7 @@ func TestDoCanceledBeforeSend(t *testing.T) {
 }
 
 func TestDoClaimedByOtherWorker(t *testing.T) {
+	t.Parallel()
 	runBubble(t, "owner_finishes", func(t *testing.T) {
 		svc := &fakeService{}
 		st := memstore.New(nil)
@@ -420,6 +422,7 @@ func TestDoUnusualIntents(t *testing.T) {
 }
 
 func TestDoUnusualNames(t *testing.T) {
+	t.Parallel()
 	svc := &fakeService{}
 	st := memstore.New(nil)
 	w := open(t, st, "w", svc.target(receipt.Contract{}))
@@ -824,6 +827,7 @@ func TestDoSendModifiesRequest(t *testing.T) {
 
 // A card that was declined is not charged days later, while an operator decides.
 func TestDoUnclearRefusal(t *testing.T) {
+	t.Parallel()
 	for name, contract := range map[string]receipt.Contract{"keys": {KeyTTL: 240 * time.Hour}, "nothing_promised": {}} {
 		runBubble(t, name, func(t *testing.T) {
 			var funded atomic.Bool
@@ -858,6 +862,7 @@ func TestDoUnclearRefusal(t *testing.T) {
 
 // The request is in flight for hours, and then the lookup reports a refusal.
 func TestDoLookupFindsRefusal(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		begun := time.Now()
 		target := intentlog.Target{
@@ -1087,6 +1092,7 @@ type apiError struct{ text string }
 func (e *apiError) Error() string { return e.text }
 
 func TestDoCallbackPanics(t *testing.T) {
+	t.Parallel()
 	boom := func() { panic("with a secret in it") }
 	for _, c := range []struct {
 		name   string

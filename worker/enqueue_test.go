@@ -21,6 +21,7 @@ import (
 
 // One call performs all intents of a job, and reads its history once.
 func TestEnqueueManyIntents(t *testing.T) {
+	t.Parallel()
 	runBubble(t, "in_order", func(t *testing.T) {
 		svc := &fakeService{}
 		st := memstore.New(nil)
@@ -114,6 +115,7 @@ func TestEnqueueReadsNothing(t *testing.T) {
 
 // Enqueue neither delays the retry of a held action nor brings it forward.
 func TestEnqueueBehindHold(t *testing.T) {
+	t.Parallel()
 	runBubble(t, "steadily", func(t *testing.T) {
 		svc := (&fakeService{}).next(throttle, throttle, throttle)
 		w := open(t, memstore.New(nil), "w", svc.target(receipt.Contract{}))

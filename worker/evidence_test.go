@@ -296,6 +296,7 @@ func onlyHold(t *testing.T, w *worker.Worker, reason receipt.Reason) intentlog.H
 }
 
 func TestSuccessAfterRejection(t *testing.T) {
+	t.Parallel()
 	for verdict, want := range map[intentlog.Verdict]string{intentlog.Confirm: "confirmed", intentlog.Reject: "rejected"} {
 		runBubble(t, want, func(t *testing.T) {
 			ctx := t.Context()
@@ -361,6 +362,7 @@ func TestTwoObjectsSucceed(t *testing.T) {
 // The first card is declined, the program tries a second one, and then the first succeeds after
 // all.
 func TestDisputeAndLaterActions(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		ctx := t.Context()
 		contract := payouts()
@@ -459,6 +461,7 @@ func TestDisputeInFinishedJob(t *testing.T) {
 }
 
 func TestContradictionIsAnnounced(t *testing.T) {
+	t.Parallel()
 	// watch returns a running worker, and a function that lists what OnHold has received.
 	watch := func(t *testing.T, st *memstore.Store, svc *webService) (*worker.Worker, func() []string) {
 		var mu sync.Mutex

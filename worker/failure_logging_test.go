@@ -128,6 +128,7 @@ func openBusy(t *testing.T, log store.WorkerStore, logged *logLines) *worker.Wor
 }
 
 func TestLogOutageGetsLouder(t *testing.T) {
+	t.Parallel()
 	for name, fault := range map[string]func(context.Context, string, string) error{
 		"refuses": func(context.Context, string, string) error { return errReset },
 		"hangs": func(ctx context.Context, method, _ string) error {
@@ -165,6 +166,7 @@ func TestLogOutageGetsLouder(t *testing.T) {
 
 // What still works doesn't hide what doesn't.
 func TestPartialFailureGetsLouder(t *testing.T) {
+	t.Parallel()
 	for broken, want := range map[string]string{
 		"Append":    `msg="log unavailable" method=Append`,
 		"Due":       `msg="log unavailable" method=Due`,
@@ -243,6 +245,7 @@ func startPayouts(t *testing.T, n int, logged *logLines, poll func(id string) *h
 
 func TestFailingPollsGetLouder(t *testing.T) {
 	testenv.Long(t)
+	t.Parallel()
 	for name, row := range map[string]struct {
 		response func() *http.Response
 		want     string
@@ -280,6 +283,7 @@ func TestFailingPollsGetLouder(t *testing.T) {
 }
 
 func TestPendingActionWithoutTargetGetsLouder(t *testing.T) {
+	t.Parallel()
 	for name, keepsRunning := range map[string]bool{"alone": false, "beside_another_worker": true} {
 		runBubble(t, name, func(t *testing.T) {
 			log := memstore.New(nil)
@@ -302,6 +306,7 @@ func TestPendingActionWithoutTargetGetsLouder(t *testing.T) {
 
 // FindTarget fails twice, hours apart, and a poll in between has ended the first action.
 func TestTargetFoundAgainEndsTheFailure(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		web := &webService{respond: func(r *http.Request, _ int) (*http.Response, error) {
 			if r.Method == http.MethodPost {
@@ -337,6 +342,7 @@ func TestTargetFoundAgainEndsTheFailure(t *testing.T) {
 }
 
 func TestOccasionalPollFailureIsNoError(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var logged logLines
 		var polls atomic.Int32

@@ -323,6 +323,7 @@ func TestOnHoldSecondAction(t *testing.T) {
 
 // Run never revisits a hold that needs a decision, so OnHold must get it despite any fault.
 func TestOnHoldAfterFault(t *testing.T) {
+	t.Parallel()
 	type world struct {
 		*worker.Worker
 		svc  *fakeService
@@ -683,6 +684,7 @@ func TestResolveOperatorName(t *testing.T) {
 
 // Each redelivery of a job passes its confirmed action on the way to the held one.
 func TestOnHoldOnceDespiteRedelivery(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var alerts atomic.Int32
 		w := open(t, memstore.New(nil), "w", answering(reply(201, ""), nil).target(receipt.Contract{}), func(o *worker.Options) {

@@ -29,6 +29,7 @@ func lookupThatReturns(err error) receipt.Lookup {
 }
 
 func TestAtLeastOnceOutlastsOutage(t *testing.T) {
+	t.Parallel()
 	for name, contract := range map[string]receipt.Contract{"no_lookup": {}, "lookup": {Lookup: lookupThatReturns(receipt.ErrAbsent)}} {
 		for _, outage := range []time.Duration{3 * time.Second, time.Hour} {
 			runBubble(t, fmt.Sprint(name, "/", outage), func(t *testing.T) {
@@ -127,6 +128,7 @@ func TestAtLeastOnceWaitsForLaggingSearch(t *testing.T) {
 
 func TestInDoubtEndsAtExpiry(t *testing.T) {
 	testenv.Long(t)
+	t.Parallel()
 	for name, row := range map[string]struct {
 		atMostOnce   bool
 		status       int
@@ -190,6 +192,7 @@ func TestInDoubtEndsAtExpiry(t *testing.T) {
 // If resends counted as failures, a few messages that always fail would keep the breaker open for a
 // day. After a spell of 429s, those resends are its probes.
 func TestResendsDoNotBlockHealthyRequests(t *testing.T) {
+	t.Parallel()
 	for _, throttled := range []time.Duration{0, 2 * time.Minute} {
 		runBubble(t, fmt.Sprint("throttled_for_", throttled), func(t *testing.T) {
 			from := time.Now().Add(90 * time.Second)
@@ -222,6 +225,7 @@ func TestResendsDoNotBlockHealthyRequests(t *testing.T) {
 // A resend that is turned away doesn't count toward the ten, so only the breaker limits its
 // attempts.
 func TestResendsThatAreTurnedAwayObeyBreaker(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var code atomic.Int32
 		svc := &webService{respond: func(*http.Request, int) (*http.Response, error) {
@@ -268,6 +272,7 @@ func TestOtherWorkerKeepsHoldForRedirect(t *testing.T) {
 // one. But the retries of a repeatable request never run out, so that alarm is the only one.
 func TestErrorPageOfGatewayIsOnlyAWait(t *testing.T) {
 	testenv.Long(t)
+	t.Parallel()
 	for _, isRepeatable := range []bool{false, true} {
 		runBubble(t, fmt.Sprint("repeatable_", isRepeatable), func(t *testing.T) {
 			svc := answering(reply(404, "", "Content-Type", "text/html"))
@@ -293,6 +298,7 @@ func TestErrorPageOfGatewayIsOnlyAWait(t *testing.T) {
 
 // The service takes ten requests a second, and answers the rest with 503.
 func TestResendsSpreadOutABurst(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		accepted := map[int64]int{}
 		svc := &mailService{failure: func(*http.Request) int {
@@ -315,6 +321,7 @@ func TestResendsSpreadOutABurst(t *testing.T) {
 
 func TestAtLeastOnceWithFailingLookup(t *testing.T) {
 	testenv.Long(t)
+	t.Parallel()
 	contracts := map[string]receipt.Contract{
 		"none": {}, "keys": keysForHour, "repeatable": {Repeatable: true}, "settles": {SettlesWithin: time.Minute},
 	}

@@ -85,6 +85,7 @@ func (r *ring) UnmarshalJSON([]byte) error {
 }
 
 func TestJobResult(t *testing.T) {
+	t.Parallel()
 	type answer struct{ Text string }
 
 	runBubble(t, "redelivered", func(t *testing.T) {
@@ -524,6 +525,7 @@ func TestComputeErrorOmitsKeys(t *testing.T) {
 }
 
 func TestGiveUpByFunction(t *testing.T) {
+	t.Parallel()
 	tooManySteps := worker.GiveUp(errors.New("too many steps"))
 
 	runBubble(t, "final", func(t *testing.T) {

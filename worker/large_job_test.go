@@ -18,6 +18,7 @@ import (
 
 // Two agents each record 36 MB, which is more than a worker caches.
 func TestLargeJobIsNotReadForEachCall(t *testing.T) {
+	t.Parallel()
 	const steps = 40
 	text := strings.Repeat("x", 900_000)
 	prompt := func(step int) intent.Intent { return intent.POST("model", "/", map[string]int{"step": step}) }
@@ -58,6 +59,7 @@ func TestLargeJobIsNotReadForEachCall(t *testing.T) {
 }
 
 func TestLargeBatchIsNotReadForEachEnqueue(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		loads := 0
 		log := countLoads(memstore.New(nil), &loads)

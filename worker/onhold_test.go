@@ -288,6 +288,7 @@ func TestOnHoldThatHangsIsLogged(t *testing.T) {
 
 // More emails are held than one call of OnHold can take, and all of them are newer than the payout.
 func TestOnHoldPutsDecisionsFirst(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var alerts holdRecorder
 		w := open(t, memstore.New(nil), "w", (&fakeService{}).next(loseResponse).target(receipt.Contract{}), alerts.option, func(o *worker.Options) {

@@ -521,6 +521,7 @@ func TestOldBacklogIsRereadRarely(t *testing.T) {
 
 // A deploy fixes the fault a minute before the backlog expires. The new worker has no open breaker.
 func TestOldBacklogIsRereadBeforeExpiry(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		st := memstore.New(nil)
 		broken := answering(reply(503, "")).target(receipt.Contract{})
@@ -545,6 +546,7 @@ func TestOldBacklogIsRereadBeforeExpiry(t *testing.T) {
 }
 
 func TestRunWarnsOfExpiry(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var logged logLines
 		w := open(t, memstore.New(nil), "w", intentlog.Target{Send: unreachable}, logged.option)

@@ -114,6 +114,7 @@ func TestFirstCallAndReplayReturnSameReference(t *testing.T) {
 
 // The operator cancels the second card before confirming the first, as docs/deciding.md advises.
 func TestFallbackCanBeCanceledDuringContradiction(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		svc := (&fakeService{}).next(refuse, throttle, throttle, throttle)
 		w := open(t, memstore.New(nil), "a", svc.target(judgesPayments))

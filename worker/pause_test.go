@@ -41,6 +41,7 @@ func enqueueCharges(t *testing.T, w *worker.Worker, n int) {
 }
 
 func TestPauseIsNoOutage(t *testing.T) {
+	t.Parallel()
 	const jobs = 300
 	synctest.Test(t, func(t *testing.T) {
 		var loads atomic.Int32
@@ -131,6 +132,7 @@ func TestBacklogStartsWhenPauseEnds(t *testing.T) {
 }
 
 func TestResumeLeavesTargetToItsWorkers(t *testing.T) {
+	t.Parallel()
 	const jobs = 300
 	synctest.Test(t, func(t *testing.T) {
 		st := memstore.New(nil)
@@ -170,6 +172,7 @@ func TestPauseEndsRetries(t *testing.T) {
 }
 
 func TestPauseAndStopEndAtLeastOnce(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		st := memstore.New(nil)
 		svc := &fakeService{}

@@ -88,6 +88,7 @@ func TestPendingIsPolled(t *testing.T) {
 
 // Nothing has a pending request sent again: no absence, no key, no setting and no operator.
 func TestPendingOverdue(t *testing.T) {
+	t.Parallel()
 	for name, contract := range map[string]receipt.Contract{"polled": polled(payouts()), "not_polled": payouts()} {
 		runBubble(t, name, func(t *testing.T) {
 			svc := answering(accepted, reply(404, ""))
@@ -120,6 +121,7 @@ func TestPendingOverdue(t *testing.T) {
 // A status that the contract marks as unclear doesn't wait for the time limit. The action is still
 // never sent again, and a later result ends the hold.
 func TestPendingUnclearStatus(t *testing.T) {
+	t.Parallel()
 	blocked := payout("po_1", "blocked")
 	contract := payouts()
 	contract.KeyTTL = receipt.Forever
@@ -162,6 +164,7 @@ func TestPendingUnclearStatus(t *testing.T) {
 }
 
 func TestPendingDefaultLimit(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		w := open(t, memstore.New(nil), "w", answering(accepted).target(payouts()))
 		_, _ = w.Do(t.Context(), "order", "charge", pay(1))
@@ -330,6 +333,7 @@ func expiring(d time.Duration) intent.Intent {
 }
 
 func TestExpires(t *testing.T) {
+	t.Parallel()
 	type responses = []func() *http.Response
 	created := reply(201, payout("po_1", "paid"))
 	later := reply(429, "", "Retry-After", "3600")
@@ -432,6 +436,7 @@ func TestExpires(t *testing.T) {
 }
 
 func TestCancel(t *testing.T) {
+	t.Parallel()
 	cancel := func(t *testing.T, w *worker.Worker) error {
 		return w.Cancel(t.Context(), "order", "charge", intentlog.Cancellation{By: "ada", Why: "the customer has called"})
 	}
@@ -564,6 +569,7 @@ func TestExpiresAfterClockSetBack(t *testing.T) {
 
 // More polls are due than the worker can make, at a bank that is slow or has a rate limit.
 func TestPendingDoesNotDelayRequests(t *testing.T) {
+	t.Parallel()
 	for name, row := range map[string]struct {
 		lookupTakes time.Duration
 		perSecond   float64

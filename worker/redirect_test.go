@@ -35,6 +35,7 @@ func (b *redirectingBank) RoundTrip(r *http.Request) (*http.Response, error) {
 }
 
 func TestRedirectAfterTheWork(t *testing.T) {
+	t.Parallel()
 	type paths = map[string]string
 	for name, bank := range map[string]*redirectingBank{
 		"to itself":             {status: 307, paysAt: "/payments", redirects: paths{"/payments": "/payments"}},

@@ -31,6 +31,7 @@ func lookupThrottledFor(retryAfter time.Duration) receipt.Lookup {
 }
 
 func TestTimeOfFirstResend(t *testing.T) {
+	t.Parallel()
 	down := lookupThatReturns(errReset)
 	for name, row := range map[string]struct {
 		contract      receipt.Contract
@@ -101,6 +102,7 @@ func (s *lossyTracker) target(broken receipt.Lookup, outage time.Duration) inten
 }
 
 func TestResendAvoidsDuplicates(t *testing.T) {
+	t.Parallel()
 	for name, row := range map[string]struct {
 		delay, outage time.Duration
 		broken        receipt.Lookup
@@ -157,6 +159,7 @@ func TestLostRequestRaisesNoAlert(t *testing.T) {
 // The service is back in time for a resend, but its lookup never is.
 func TestDelaysCostNoDelivery(t *testing.T) {
 	testenv.Long(t)
+	t.Parallel()
 	down := lookupThatReturns(errReset)
 	var failures atomic.Int32
 	erratic := func(context.Context, receipt.Request) (*receipt.Receipt, error) {

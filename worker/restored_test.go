@@ -38,6 +38,7 @@ func holdRestored(t *testing.T, st *memstore.Store) {
 // A copy of the log has an action that a worker would send without asking. The request takes
 // effect, and then the copy is restored.
 func TestHoldRestored(t *testing.T) {
+	t.Parallel()
 	before := map[string]func(*testing.T, *worker.Worker, *fakeService){
 		"enqueued": func(t *testing.T, w *worker.Worker, _ *fakeService) {
 			require.NoError(t, w.Enqueue(t.Context(), "order", "charge", pay(1)))

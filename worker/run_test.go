@@ -36,6 +36,7 @@ import (
 
 // Run retries for as long as the service keeps the key (guarantee 9).
 func TestRunServiceOutage(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		name    string
 		inDoubt intentlog.InDoubt
@@ -240,6 +241,7 @@ func TestRunTargetOnOtherReplica(t *testing.T) {
 
 // A later version of this library has written an event of a type that this one does not know.
 func TestRunUnknownEventType(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		svc := (&fakeService{}).next(loseResponse)
 		st := memstore.New(nil)
@@ -358,6 +360,7 @@ func backlog(t *testing.T, jobs int) *memstore.Store {
 }
 
 func TestRunRetryAfter(t *testing.T) {
+	t.Parallel()
 	third := func(n int) *http.Response {
 		if n == 3 {
 			return respondWith(429, "Retry-After", "600.0", "")()

@@ -313,6 +313,7 @@ func TestCloseDuringCalls(t *testing.T) {
 }
 
 func TestCloseDuringRecovery(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		svc := &fakeService{}
 		st := memstore.New(nil)

@@ -225,6 +225,7 @@ func TestRunOnceSendsOverdueHeartbeat(t *testing.T) {
 
 func TestWaitingCallsSendFewHeartbeats(t *testing.T) {
 	testenv.Long(t)
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		st := memstore.New(nil)
 		jobs := manyJobs(500)

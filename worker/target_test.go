@@ -439,6 +439,7 @@ func newTokenService(t *testing.T, logins string) *tokenService {
 
 // During a rollout, one worker has the new key and another still the old one.
 func TestLimitsFailuresNotShared(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		st := memstore.New(nil)
 		refusing := answering(reply(401, "")).target(receipt.Contract{})

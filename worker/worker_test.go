@@ -124,6 +124,7 @@ func TestOpenBookmarkAllDeleted(t *testing.T) {
 
 // Only finished jobs are deleted (guarantee 10).
 func TestDeleteJobs(t *testing.T) {
+	t.Parallel()
 	runBubble(t, "other_jobs_stay", func(t *testing.T) {
 		svc := &fakeService{}
 		st := memstore.New(nil)

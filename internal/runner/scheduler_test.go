@@ -40,6 +40,7 @@ func losesFirst(prefix string) func(context.Context, receipt.Request) (*receipt.
 }
 
 func TestRetryDoesNotOutwaitItsKey(t *testing.T) {
+	t.Parallel()
 	simulate(t, func(_ *testing.T, f *fleet) {
 		f.set("mail", intentlog.Target{PerSecond: 5, InDoubt: intentlog.AtLeastOnce, Contract: receipt.Contract{KeyTTL: 5 * time.Minute}, Send: losesFirst("lost")})
 		f.enqueueJob("lost", "mail")
@@ -50,6 +51,7 @@ func TestRetryDoesNotOutwaitItsKey(t *testing.T) {
 }
 
 func TestOperatorsRetryDoesNotWaitForBacklog(t *testing.T) {
+	t.Parallel()
 	simulate(t, func(t *testing.T, f *fleet) {
 		f.set("mail", intentlog.Target{PerSecond: 5, Send: losesFirst("lost")})
 		f.enqueueJob("lost", "mail")
@@ -66,6 +68,7 @@ func TestOperatorsRetryDoesNotWaitForBacklog(t *testing.T) {
 
 // A call gives its claim back while it waits in line, and then leaves.
 func TestInterruptedCallDoesNotWaitForBacklog(t *testing.T) {
+	t.Parallel()
 	for _, cause := range []string{"deadline", "deploy"} {
 		simulate(t, func(t *testing.T, f *fleet) {
 			f.set("mail", intentlog.Target{PerSecond: 1})
@@ -93,6 +96,7 @@ func TestInterruptedCallDoesNotWaitForBacklog(t *testing.T) {
 // Polls begin after five seconds. During a backlog there is one a second, in no fixed order, so the
 // test can't wait for a particular job.
 func TestPollDoesNotWaitForBacklog(t *testing.T) {
+	t.Parallel()
 	simulate(t, func(t *testing.T, f *fleet) {
 		f.set("bank", intentlog.Target{PerSecond: 5, Send: accepts, Contract: receipt.Contract{Lookup: finds}})
 		f.enqueue("bank", 1000)
@@ -119,6 +123,7 @@ func finds(_ context.Context, r receipt.Request) (*receipt.Receipt, error) {
 
 // There are always more retries due than the limit allows.
 func TestQueuesShareTheLimit(t *testing.T) {
+	t.Parallel()
 	for _, perSecond := range []float64{5, 0.4, 1.0 / 30} {
 		t.Run(fmt.Sprint(perSecond), func(t *testing.T) {
 			simulate(t, func(t *testing.T, f *fleet) {
@@ -169,6 +174,7 @@ func TestEnqueueWakesOnlyItsQueue(t *testing.T) {
 // Windows.
 
 func TestBatchIsSentInOrderAndNotReread(t *testing.T) {
+	t.Parallel()
 	simulate(t, func(t *testing.T, f *fleet) {
 		f.set("mail", intentlog.Target{PerSecond: 1})
 		f.enqueue("mail", 2000)
@@ -191,6 +197,7 @@ func TestBatchIsSentInOrderAndNotReread(t *testing.T) {
 
 func TestDoBesideBatch(t *testing.T) {
 	testenv.Long(t)
+	t.Parallel()
 	for name, c := range map[string]struct {
 		target intentlog.Target
 		within time.Duration
@@ -216,6 +223,7 @@ func TestDoBesideBatch(t *testing.T) {
 }
 
 func TestSlowServiceGetsItsRate(t *testing.T) {
+	t.Parallel()
 	for name, target := range map[string]intentlog.Target{
 		"request":      {Send: takes(5 * time.Second)},
 		"health check": {Ready: func(context.Context) error { time.Sleep(5 * time.Second); return nil }},
@@ -255,6 +263,7 @@ func TestHighParallelKeepsTheCap(t *testing.T) {
 }
 
 func TestCallersDoNotCrowdOutRun(t *testing.T) {
+	t.Parallel()
 	simulate(t, func(t *testing.T, f *fleet) {
 		f.set("mail", intentlog.Target{PerSecond: 1})
 		f.enqueue("mail", 200)
@@ -283,6 +292,7 @@ func TestRunOnceDoesNotWaitForLongLine(t *testing.T) {
 }
 
 func TestJobsWithManyActionsTakeTurns(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		target intentlog.Target
 		jobs   int
@@ -400,6 +410,7 @@ func (l signalingLog) Append(ctx context.Context, job string, after store.Head, 
 }
 
 func TestHoldsThatResolveWarnOnceAMinute(t *testing.T) {
+	t.Parallel()
 	simulate(t, func(t *testing.T, f *fleet) {
 		var logged bytes.Buffer
 		f.logger = slog.New(slog.NewTextHandler(&logged, nil))
@@ -470,6 +481,7 @@ func TestNoJobWaitsForDistantTurn(t *testing.T) {
 }
 
 func TestDoGetsNextTurnOfSlowBatch(t *testing.T) {
+	t.Parallel()
 	simulate(t, func(_ *testing.T, f *fleet) {
 		f.set("mail", intentlog.Target{PerSecond: 1.0 / 15})
 		f.enqueue("mail", 100)
@@ -494,6 +506,7 @@ func TestRaisedLimitIsNoticed(t *testing.T) {
 }
 
 func TestWorkersShareVerySlowLimit(t *testing.T) {
+	t.Parallel()
 	simulate(t, func(t *testing.T, f *fleet) {
 		f.set("mail", intentlog.Target{PerSecond: 1.0 / 60})
 		f.enqueue("mail", 200)
@@ -507,6 +520,7 @@ func TestWorkersShareVerySlowLimit(t *testing.T) {
 
 func TestPacedTenantsDelayNobody(t *testing.T) {
 	testenv.Long(t)
+	t.Parallel()
 	for _, tenants := range []int{20, 150} {
 		t.Run(fmt.Sprint(tenants), func(t *testing.T) {
 			simulate(t, func(t *testing.T, f *fleet) {
@@ -528,6 +542,7 @@ func TestPacedTenantsDelayNobody(t *testing.T) {
 // The tenants could keep every place busy, and all their jobs are older.
 func TestBusyTenantsTakeTurns(t *testing.T) {
 	testenv.Long(t)
+	t.Parallel()
 	for _, perSecond := range []float64{0, 1} {
 		t.Run(fmt.Sprint("PerSecond ", perSecond), func(t *testing.T) {
 			simulate(t, func(t *testing.T, f *fleet) {
@@ -545,6 +560,7 @@ func TestBusyTenantsTakeTurns(t *testing.T) {
 }
 
 func TestHangingTargetsLeaveReserve(t *testing.T) {
+	t.Parallel()
 	hanging := intentlog.Target{Send: hangs, Timeout: time.Hour}
 	t.Run("one after another", func(t *testing.T) {
 		simulate(t, func(_ *testing.T, f *fleet) {
@@ -568,6 +584,7 @@ func TestHangingTargetsLeaveReserve(t *testing.T) {
 }
 
 func TestHealthyTargetKeepsItsPaceInReserve(t *testing.T) {
+	t.Parallel()
 	simulate(t, func(t *testing.T, f *fleet) {
 		f.tenants(7, 40, intentlog.Target{Send: hangs, Timeout: time.Hour})
 		f.start(1)
@@ -625,6 +642,7 @@ func TestFailingChecksArePaced(t *testing.T) {
 }
 
 func TestWorkersDivideLimitAtOnce(t *testing.T) {
+	t.Parallel()
 	simulate(t, func(t *testing.T, f *fleet) {
 		f.set("mail", intentlog.Target{PerSecond: 6})
 		f.start(3)
@@ -638,6 +656,7 @@ func TestWorkersDivideLimitAtOnce(t *testing.T) {
 // A note has room for only 100 targets.
 func TestWorkersDivideLimitsOfManyTargets(t *testing.T) {
 	testenv.Long(t)
+	t.Parallel()
 	simulate(t, func(t *testing.T, f *fleet) {
 		f.tenants(120, 70, intentlog.Target{PerSecond: 1})
 		f.start(2)
@@ -647,6 +666,7 @@ func TestWorkersDivideLimitsOfManyTargets(t *testing.T) {
 }
 
 func TestWorkerWithManyTargetsSharesOnlyThose(t *testing.T) {
+	t.Parallel()
 	simulate(t, func(t *testing.T, f *fleet) {
 		web := f.open(f.log.Reopen(), f.find) // doesn't run
 		for i := range 120 {
@@ -688,6 +708,7 @@ func (s *forgetsLeases) Postpone(_ context.Context, job string, _ int32, _ time.
 }
 
 func TestLoserOfClaimKeepsItsTurn(t *testing.T) {
+	t.Parallel()
 	simulate(t, func(t *testing.T, f *fleet) {
 		f.set("mail", intentlog.Target{PerSecond: 15})
 		f.enqueue("mail", 500)
@@ -733,6 +754,7 @@ func (f *fleet) pending() int {
 
 func TestPollsGiveWayToBacklog(t *testing.T) {
 	testenv.Long(t)
+	t.Parallel()
 	simulate(t, func(t *testing.T, f *fleet) {
 		target, lookups, refused := sharedLimit(rate.NewLimiter(6, 6).Allow)
 		target.PerSecond = 5
@@ -755,6 +777,7 @@ func TestPollsGiveWayToBacklog(t *testing.T) {
 // The target has no limit, so its requests are soon all on hold, and only the 429s show that they
 // are waiting.
 func TestPollsGiveWayWhileBothAreThrottled(t *testing.T) {
+	t.Parallel()
 	simulate(t, func(t *testing.T, f *fleet) {
 		var mu sync.Mutex
 		used := map[time.Time]int{}
@@ -779,6 +802,7 @@ func TestPollsGiveWayWhileBothAreThrottled(t *testing.T) {
 // turned away.
 func TestPollsCatchUpAfterBatch(t *testing.T) {
 	testenv.Long(t)
+	t.Parallel()
 	simulate(t, func(t *testing.T, f *fleet) {
 		limiter := rate.NewLimiter(10, 10)
 		target, _, refused := sharedLimit(limiter.Allow)
@@ -805,6 +829,7 @@ func TestPollsCatchUpAfterBatch(t *testing.T) {
 
 // Each payout is final at its first poll. The load is random, but below the limit on average.
 func TestPollsKeepUpWithSteadyLoad(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct{ limit, load, throttled float64 }{
 		"near the limit":  {limit: 4, load: 3.6},
 		"occasional 429s": {load: 10, throttled: 0.02},
@@ -836,6 +861,7 @@ func TestPollsKeepUpWithSteadyLoad(t *testing.T) {
 
 func TestPollsGiveWayToSlowBacklogOnlyAfterFailure(t *testing.T) {
 	testenv.Long(t)
+	t.Parallel()
 	for _, serviceLimit := range []rate.Limit{rate.Inf, 2.5} {
 		simulate(t, func(t *testing.T, f *fleet) {
 			target, lookups, refused := sharedLimit(rate.NewLimiter(serviceLimit, 3).Allow)
@@ -856,6 +882,7 @@ func TestPollsGiveWayToSlowBacklogOnlyAfterFailure(t *testing.T) {
 
 // Only polls are refused here. If requests were too, the rule for 429s on both could hide a fault.
 func TestFailedPollAloneMakesPollsGiveWay(t *testing.T) {
+	t.Parallel()
 	simulate(t, func(t *testing.T, f *fleet) {
 		target, lookups, refused := sharedLimit(rate.NewLimiter(1, 3).Allow)
 		target.Send = accepts
@@ -872,6 +899,7 @@ func TestFailedPollAloneMakesPollsGiveWay(t *testing.T) {
 
 // Each payout is old when it falls due, but only because it has waited for its job's charge.
 func TestWaitForEarlierActionIsNoBacklog(t *testing.T) {
+	t.Parallel()
 	simulate(t, func(t *testing.T, f *fleet) {
 		f.set("cards", intentlog.Target{Send: accepts, Contract: receipt.Contract{
 			ParseObject: func(r receipt.Request, _ []byte) (string, error) { return r.Job, nil },
@@ -896,6 +924,7 @@ func TestWaitForEarlierActionIsNoBacklog(t *testing.T) {
 }
 
 func TestThrottledRecipientDoesNotStopPolls(t *testing.T) {
+	t.Parallel()
 	simulate(t, func(t *testing.T, f *fleet) {
 		var lookups atomic.Int32
 		f.set("bank", intentlog.Target{
@@ -942,6 +971,7 @@ func (s *dying) Heartbeat(ctx context.Context, me store.Incarnation) ([]store.In
 // The worker's last heartbeat follows its claim, so the claim's lease ends before the worker counts
 // as dead.
 func TestTakeoverFollowsSilencePromptly(t *testing.T) {
+	t.Parallel()
 	simulate(t, func(t *testing.T, f *fleet) {
 		f.set("mail", intentlog.Target{PerSecond: 5, Contract: receipt.Contract{Repeatable: true}})
 		log := &dying{WorkerStore: f.log.Reopen()}

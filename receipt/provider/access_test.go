@@ -21,6 +21,7 @@ import (
 // A permission lapses for ten minutes. Its requests wait for an operator, whatever InDoubt says, and
 // don't open the circuit breaker for the others.
 func TestErrorAboutOneResource(t *testing.T) {
+	t.Parallel()
 	settings := map[string]intentlog.InDoubt{"default": 0, "AtLeastOnce": intentlog.AtLeastOnce, "AtMostOnce": intentlog.AtMostOnce}
 	for contract, phrases := range map[string][]string{
 		"slack":  {"no_permission", "ekm_access_denied", `"access_denied"`, "accesslimited"},

@@ -24,6 +24,7 @@ const credential = "hunter2hunter2hunter2"
 
 // Each row's first response, and some failures that any service can have, run through both APIs.
 func TestClaimSendAgreesWithWorker(t *testing.T) {
+	t.Parallel()
 	for contract, newContract := range contracts {
 		rows := readTable(t, contract)
 		steps := []string{"lost", "gateway 200 <html>Please log in</html>", "302 Location:/login"}

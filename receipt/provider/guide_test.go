@@ -142,6 +142,7 @@ func declaring(promises string) receipt.Contract {
 
 // Every cell of the table "What will need manual review" is what a worker really does.
 func TestGuideTable(t *testing.T) {
+	t.Parallel()
 	guide, err := os.ReadFile("../../docs/contracts.md")
 	require.NoError(t, err)
 	_, table, _ := strings.Cut(string(guide), "| The contract declares |")

@@ -73,6 +73,7 @@ const charge = "POST /v1/payment_intents amount=1799&currency=eur&confirm=true&m
 // A gateway answers in place of the service, after it has passed the request on. No contract takes
 // that for a receipt or a rejection, and only keys allow another request.
 func TestGateway(t *testing.T) {
+	t.Parallel()
 	for contract, newContract := range contracts {
 		first := readTable(t, contract)[0]
 		hasKeys := newContract().EndpointOf(first.intent()).KeyTTL > 0

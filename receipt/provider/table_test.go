@@ -236,6 +236,7 @@ func verdictOf(got *receipt.Receipt, err error) string {
 
 // Each row of testdata runs through both APIs.
 func TestTables(t *testing.T) {
+	t.Parallel()
 	for contract, newContract := range contracts {
 		for _, r := range readTable(t, contract) {
 			bothapis.Run(t, fmt.Sprintf("%s.txt:%d", contract, r.line), func(t *testing.T, api bothapis.API) {

@@ -19,6 +19,7 @@ import (
 // Stores restart while jobs end, reopen, move to runs, expire and start again. They must all agree
 // with a store that reads the whole log.
 func TestScanAfterContendedDeletions(t *testing.T) {
+	t.Parallel()
 	for seed := range uint64(6) {
 		synctest.Test(t, func(t *testing.T) {
 			m := newMemoryCluster(t, Options{Retention: time.Hour}, 8, seed)

@@ -235,6 +235,7 @@ func TestTTLSetWhileRunning(t *testing.T) {
 
 // The steps are those of "Adding retention to an existing log" in docs/fluss.md.
 func TestAddRetentionToExistingLog(t *testing.T) {
+	t.Parallel()
 	const retention = 72 * time.Hour
 	withFake(t, flusstest.FakeOptions{}, func(t *testing.T, fake *flusstest.Fake) {
 		admin := adminOf(t, fake)

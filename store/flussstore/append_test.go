@@ -19,6 +19,7 @@ import (
 )
 
 func TestAppendErrors(t *testing.T) {
+	t.Parallel()
 	onFake(t, func(t *testing.T, fake *flusstest.Fake, st *flussstore.Store) {
 		events := call("job", store.Head{})
 		for code, want := range map[wire.Code]error{wire.Code_RECORD_TOO_LARGE: store.ErrTooLarge, wire.Code_TABLE_NOT_EXIST: store.ErrLogRegressed} {

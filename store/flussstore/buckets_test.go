@@ -34,6 +34,7 @@ func (c received) Read(p []byte) (int, error) {
 // A worker whose jobs are all in one bucket reads little of the others, but still takes over jobs
 // that are abandoned there.
 func TestDueUnusedBucket(t *testing.T) {
+	t.Parallel()
 	onFake(t, func(t *testing.T, fake *flusstest.Fake, busy *flussstore.Store) {
 		var bytes atomic.Int64
 		st, err := flussstore.Open(t.Context(), fake.Bootstrap(), &flussstore.Options{Dial: func(ctx context.Context, network, addr string) (net.Conn, error) {
@@ -141,6 +142,7 @@ func TestDueTakeover(t *testing.T) {
 // If another worker's heartbeats name a bucket, a store reads it once per lease. Once that worker
 // is gone, the store reads it on every call.
 func TestDueNamedBucket(t *testing.T) {
+	t.Parallel()
 	for _, end := range []string{"silent", "closed", "not_recovering"} {
 		t.Run(end, func(t *testing.T) {
 			onFake(t, func(t *testing.T, fake *flusstest.Fake, owner *flussstore.Store) {

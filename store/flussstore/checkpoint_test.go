@@ -87,6 +87,7 @@ func TestOpenFromCheckpoint(t *testing.T) {
 
 // Whatever a writer leaves when it is killed, a later store finds all events.
 func TestOpenPartialCheckpoint(t *testing.T) {
+	t.Parallel()
 	onFake(t, func(t *testing.T, fake *flusstest.Fake, st *flussstore.Store) {
 		for n := range 4 {
 			job := jobIn(0, n)
@@ -174,6 +175,7 @@ func TestOpenUnfitCheckpoint(t *testing.T) {
 
 // The store writes checkpoints as the log grows.
 func TestCheckpointAutomatic(t *testing.T) {
+	t.Parallel()
 	onFake(t, func(t *testing.T, fake *flusstest.Fake, st *flussstore.Store) {
 		job := jobIn(0, 0)
 		var head store.Head

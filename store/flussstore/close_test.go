@@ -32,6 +32,7 @@ func cronRun(t *testing.T, fake *flusstest.Fake, fn func(*flussstore.Store)) {
 
 // The job is open for longer than the TTL, so only the checkpoints of Close keep it.
 func TestCloseKeepsRecentCheckpoint(t *testing.T) {
+	t.Parallel()
 	withFake(t, flusstest.FakeOptions{}, func(t *testing.T, fake *flusstest.Fake) {
 		cronRun(t, fake, func(st *flussstore.Store) { begin(t, st, "open") })
 
@@ -111,6 +112,7 @@ func TestCloseCheckpointsContinuedJob(t *testing.T) {
 
 // Each run reads the log before it first writes, and ends before its work in the background does.
 func TestCloseFinishesBackgroundWork(t *testing.T) {
+	t.Parallel()
 	withFake(t, flusstest.FakeOptions{}, func(t *testing.T, fake *flusstest.Fake) {
 		sent := 0
 		bank := intentlog.Target{Send: func(context.Context, receipt.Request) (*receipt.Receipt, error) {

@@ -214,6 +214,7 @@ func TestUnusedLogOutlastsTTL(t *testing.T) {
 // ZooKeeper loses its data, and the new log gets the old one's ID. A console that has recorded a
 // decision in the old log is still open.
 func TestStaleProcessSparesNewLog(t *testing.T) {
+	t.Parallel()
 	for name, wake := range map[string]func(*testing.T, *flussstore.Store){
 		"reads":  func(t *testing.T, st *flussstore.Store) { require.ErrorContains(t, notice(t, st), "created anew") },
 		"closes": func(t *testing.T, st *flussstore.Store) { require.ErrorContains(t, st.Close(), "created anew") },

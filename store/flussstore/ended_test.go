@@ -57,6 +57,7 @@ func TestFrozenRun(t *testing.T) {
 }
 
 func TestAppendToJobInRun(t *testing.T) {
+	t.Parallel()
 	onFake(t, func(t *testing.T, fake *flusstest.Fake, st *flussstore.Store) {
 		late := another(t, fake)
 		begin(t, late, jobIn(0, 99))
@@ -80,6 +81,7 @@ func TestAppendToJobInRun(t *testing.T) {
 }
 
 func TestExpireJobsInRuns(t *testing.T) {
+	t.Parallel()
 	onFake(t, func(t *testing.T, fake *flusstest.Fake, st *flussstore.Store) {
 		fillRuns(t, st, 3)
 		n, err := st.Expire(t.Context(), 15*time.Minute+30*time.Second)
@@ -120,6 +122,7 @@ func TestRunShared(t *testing.T) {
 
 // A job whose run can't be read is never a new job. A new store reads the log instead.
 func TestRunLost(t *testing.T) {
+	t.Parallel()
 	onFake(t, func(t *testing.T, fake *flusstest.Fake, st *flussstore.Store) {
 		fillRuns(t, st, 1)
 		want := scan(t, st)

@@ -34,6 +34,7 @@ func (s *throttling) RoundTrip(r *http.Request) (*http.Response, error) {
 
 // The workers of a log share a service's Retry-After, until it is over.
 func TestHeartbeatRetryAfter(t *testing.T) {
+	t.Parallel()
 	onFake(t, func(t *testing.T, fake *flusstest.Fake, _ *flussstore.Store) {
 		var service throttling
 		var logs []*flussstore.Store
@@ -94,6 +95,7 @@ func TestListOthersJobs(t *testing.T) {
 
 // Three workers together observe a target's limits. Each request takes a second.
 func TestHeartbeatSharedLimits(t *testing.T) {
+	t.Parallel()
 	for name, target := range map[string]intentlog.Target{"PerSecond": {PerSecond: 6}, "Parallel": {Parallel: 6}} {
 		t.Run(name, func(t *testing.T) {
 			onFake(t, func(t *testing.T, fake *flusstest.Fake, _ *flussstore.Store) {

@@ -114,6 +114,7 @@ func TestDueIndexerError(t *testing.T) {
 // Silence is measured on the reader's own clock, from when it first read the last heartbeat.
 func TestHeartbeatSilence(t *testing.T) {
 	testenv.Long(t)
+	t.Parallel()
 	onFake(t, func(t *testing.T, fake *flusstest.Fake, st *flussstore.Store) {
 		other := another(t, fake)
 		beat := func(st *flussstore.Store, id string) []store.Incarnation {

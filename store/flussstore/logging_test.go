@@ -17,6 +17,7 @@ import (
 // Due succeeds as long as one bucket can be read, so only the store knows that the jobs of another
 // aren't being recovered.
 func TestOutageGetsLouder(t *testing.T) {
+	t.Parallel()
 	withFake(t, flusstest.FakeOptions{Tablets: 2}, func(t *testing.T, fake *flusstest.Fake) {
 		var logged strings.Builder
 		st := mustOpen(t, fake.Bootstrap(), flussstore.Options{

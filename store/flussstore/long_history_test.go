@@ -103,6 +103,7 @@ func TestLongHistoryRenewal(t *testing.T) {
 }
 
 func TestLongHistoryCatchUp(t *testing.T) {
+	t.Parallel()
 	onFake(t, func(t *testing.T, fake *flusstest.Fake, st *flussstore.Store) {
 		st.SetCheckpointEvery(1_000_000)
 		head := lengthen(t, st, jobIn(0, 0), store.Head{}, 12_000)
@@ -118,6 +119,7 @@ func TestLongHistoryCatchUp(t *testing.T) {
 
 // The first append after a restart doesn't wait for the checkpoint's histories to be parsed.
 func TestLongHistoryRestart(t *testing.T) {
+	t.Parallel()
 	onFake(t, func(t *testing.T, fake *flusstest.Fake, st *flussstore.Store) {
 		head := lengthen(t, st, jobIn(0, 0), store.Head{}, 4000)
 		require.NoError(t, st.Checkpoint(t.Context()))

@@ -226,6 +226,7 @@ func TestAcceptedLossStaysAccepted(t *testing.T) {
 }
 
 func TestSecondLoss(t *testing.T) {
+	t.Parallel()
 	for name, losesAcceptance := range map[string]bool{"of later events": false, "of the acceptance too": true} {
 		t.Run(name, func(t *testing.T) {
 			afterLoss(t, func(t *testing.T, fake *flusstest.Fake, _ *flussstore.Store, desk *helpDesk) {
@@ -259,6 +260,7 @@ func TestCloseRecordsLoss(t *testing.T) {
 
 // The writer makes no call between the loss and its Close.
 func TestCloseDiscoversLoss(t *testing.T) {
+	t.Parallel()
 	for name, row := range map[string]struct {
 		retention time.Duration
 		isWorker  bool

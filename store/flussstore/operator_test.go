@@ -34,6 +34,7 @@ import (
 
 // A Prometheus with a timeout of five seconds must still get the metric that reports the outage.
 func TestStatsFailsInOutage(t *testing.T) {
+	t.Parallel()
 	outages := map[string]func(*flusstest.Fake){
 		"stopped": func(fake *flusstest.Fake) {
 			fake.Stop(0)
@@ -80,6 +81,7 @@ func TestStatsFailsInOutage(t *testing.T) {
 // Every poll times out, so the client keeps looking up the leaders, even at servers to which it has
 // no connection yet. The scrapes come at all phases of that.
 func TestStatsOnSlowServer(t *testing.T) {
+	t.Parallel()
 	for _, delay := range []time.Duration{1200 * time.Millisecond, 3 * time.Second} {
 		for _, runs := range []bool{false, true} {
 			withFake(t, flusstest.FakeOptions{Tablets: 3}, func(t *testing.T, fake *flusstest.Fake) {
@@ -276,6 +278,7 @@ var (
 )
 
 func TestCheckFromAnotherProcess(t *testing.T) {
+	t.Parallel()
 	withIncident(t, func(t *testing.T, in *incident) {
 		st := another(t, in.fake)
 		web := workerOn(t, st, "web", in.targets())
@@ -296,6 +299,7 @@ func TestCheckFromAnotherProcess(t *testing.T) {
 }
 
 func TestCheckInRunningProcess(t *testing.T) {
+	t.Parallel()
 	withIncident(t, func(t *testing.T, in *incident) {
 		require.Contains(t, visit(t, in.st, in.w, "/check", checkList), "1 check requested")
 		require.True(t, in.isPaid(t))
@@ -304,6 +308,7 @@ func TestCheckInRunningProcess(t *testing.T) {
 
 // A process may stop Run and live on, as when it loses an election.
 func TestCheckAfterRunHasStopped(t *testing.T) {
+	t.Parallel()
 	withIncident(t, func(t *testing.T, in *incident) {
 		in.stopRun()
 		time.Sleep(2 * time.Minute)
@@ -313,6 +318,7 @@ func TestCheckAfterRunHasStopped(t *testing.T) {
 
 // The console and intentctl name a restart as a way to get a check.
 func TestRestartChecksHolds(t *testing.T) {
+	t.Parallel()
 	withIncident(t, func(t *testing.T, in *incident) {
 		require.NoError(t, in.w.Close())
 		require.NoError(t, in.st.Checkpoint(t.Context()))
@@ -325,6 +331,7 @@ func TestRestartChecksHolds(t *testing.T) {
 }
 
 func TestBehindInAnotherProcess(t *testing.T) {
+	t.Parallel()
 	withIncident(t, func(t *testing.T, in *incident) {
 		const warning = "behind. It may only seem so, because Fluss doesn't record a check that finds nothing new."
 		st := another(t, in.fake)
@@ -351,6 +358,7 @@ func TestBacklogInAnotherProcess(t *testing.T) {
 }
 
 func TestNextCheckInAnotherProcess(t *testing.T) {
+	t.Parallel()
 	onFake(t, func(t *testing.T, fake *flusstest.Fake, st *flussstore.Store) {
 		b := &bank{isPending: true}
 		w := workerOn(t, st, "shop", b.targets())
@@ -372,6 +380,7 @@ func TestNextCheckInAnotherProcess(t *testing.T) {
 
 // A change of leader takes up to a minute, during which Stats fails.
 func TestConsoleAnswersWithoutLeader(t *testing.T) {
+	t.Parallel()
 	withIncident(t, func(t *testing.T, in *incident) {
 		for b := range 2 {
 			in.fake.Move(logPath, b, -1)

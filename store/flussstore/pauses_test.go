@@ -85,6 +85,7 @@ func (c linkConn) Write(p []byte) (int, error) {
 }
 
 func TestSendingOutlastsBucketOfPauses(t *testing.T) {
+	t.Parallel()
 	for name, disturb := range map[string]func(*flusstest.Fake){
 		"no leader": func(fake *flusstest.Fake) { fake.Move(logPath, home, -1) },
 		"killed":    func(fake *flusstest.Fake) { fake.Stop(home) },
@@ -132,6 +133,7 @@ func fillDisks(addrs ...string) func(flusstest.Request) flusstest.Action {
 }
 
 func TestSendingOutlastsFullDiskOfPauses(t *testing.T) {
+	t.Parallel()
 	onFake(t, func(t *testing.T, fake *flusstest.Fake, st *flussstore.Store) {
 		var desk helpDesk
 		w := desk.running(t, another(t, fake), "shop")
@@ -190,6 +192,7 @@ func TestBothChecksAskWitnesses(t *testing.T) {
 
 // The bucket of the pauses refuses appends, and has a problem that no witness can excuse.
 func TestFullDiskHidesNoPause(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		disturb func(fake *flusstest.Fake, endBeforePause int64)
 		want    string
@@ -227,6 +230,7 @@ func TestFullDiskHidesNoPause(t *testing.T) {
 type opaque struct{ store.Store }
 
 func TestCutOffProcessMissesNoPause(t *testing.T) {
+	t.Parallel()
 	for name, after := range map[string]func(*testing.T, *flusstest.Fake, *flussstore.Store){
 		"at once":          func(*testing.T, *flusstest.Fake, *flussstore.Store) {},
 		"without a leader": func(_ *testing.T, fake *flusstest.Fake, _ *flussstore.Store) { fake.Move(logPath, home, -1) },
@@ -330,6 +334,7 @@ func TestSlowAppendsNeedNoWitness(t *testing.T) {
 }
 
 func TestCostOfPauses(t *testing.T) {
+	t.Parallel()
 	onFake(t, func(t *testing.T, fake *flusstest.Fake, st *flussstore.Store) {
 		w := new(helpDesk).running(t, st, "shop")
 		end := fake.End(logPath, home)
@@ -363,6 +368,7 @@ func TestPausesAreNoUseOfBucket(t *testing.T) {
 }
 
 func TestBacklogStartsAfterResume(t *testing.T) {
+	t.Parallel()
 	const jobs = 100
 	for _, end := range []string{"resume", "until", "until without a leader"} {
 		t.Run(end, func(t *testing.T) {
@@ -402,6 +408,7 @@ func TestBacklogStartsAfterResume(t *testing.T) {
 
 // Only short-lived processes use the log, and none of them has a job in the bucket of the pauses.
 func TestPauseOutlastsTTL(t *testing.T) {
+	t.Parallel()
 	withFake(t, flusstest.FakeOptions{}, func(t *testing.T, fake *flusstest.Fake) {
 		create(t, fake, flussstore.Options{Buckets: 2, Retention: 2 * day})
 		var desk helpDesk
@@ -458,6 +465,7 @@ func TestLostPauseStopsAllBuckets(t *testing.T) {
 }
 
 func TestToolsOutlastBucketOfPauses(t *testing.T) {
+	t.Parallel()
 	for _, isPaused := range []bool{false, true} {
 		withIncident(t, func(t *testing.T, in *incident) {
 			if isPaused {
@@ -489,6 +497,7 @@ func (l withoutPauses) View(ctx context.Context, job string) (store.History, err
 }
 
 func TestConsoleWarnsOfUnreadPauses(t *testing.T) {
+	t.Parallel()
 	withIncident(t, func(t *testing.T, in *incident) {
 		page := visit(t, withoutPauses{in.st}, nil, "/", nil)
 		require.Contains(t, page, "A target may be paused, but the pauses cannot be read now: no leader is known.")

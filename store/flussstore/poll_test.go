@@ -54,6 +54,7 @@ func exported(t *testing.T, st *flussstore.Store) int {
 
 // The console last read the log when it had four of its nine holds.
 func TestIdleConsoleInOutage(t *testing.T) {
+	t.Parallel()
 	for name, begin := range map[string]func(*flusstest.Fake){
 		"stopped":   func(fake *flusstest.Fake) { fake.Stop(1) },
 		"frozen":    func(fake *flusstest.Fake) { fake.SetHook(freeze(fake.Tablet(1))) },

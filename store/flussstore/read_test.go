@@ -22,6 +22,7 @@ import (
 
 // A log that can't be read completely must never look like a job without events.
 func TestLoadErrors(t *testing.T) {
+	t.Parallel()
 	edit := func(f func(*wire.FetchLogResponse_Result)) func(t *testing.T, fake *flusstest.Fake) {
 		return func(t *testing.T, fake *flusstest.Fake) { fake.SetHook(on(wire.API_FETCH_LOG, flusstest.EditFetch(f))) }
 	}
@@ -144,6 +145,7 @@ func TestLoadClockSetBack(t *testing.T) {
 // If a log loses its end and others fill it again, its offsets still grow, so they can't reveal the
 // loss.
 func TestLoadRegressedLog(t *testing.T) {
+	t.Parallel()
 	for name, notice := range map[string]func(fake *flusstest.Fake){
 		"after a reconnect":         func(fake *flusstest.Fake) { fake.Stop(0); fake.Start(0) },
 		"after a change of leaders": func(fake *flusstest.Fake) { fake.Move(logPath, 0, 1) },

@@ -30,6 +30,7 @@ const day = 24 * time.Hour
 func TestRetentionWithTTL(t *testing.T) {
 	testenv.Long(t)
 	testenv.Sweep(t)
+	t.Parallel()
 	withFake(t, flusstest.FakeOptions{}, func(t *testing.T, fake *flusstest.Fake) {
 		o := flussstore.Options{Create: true, Retention: 10 * day, Dial: fake.Dial}
 		st, err := flussstore.Open(t.Context(), fake.Bootstrap(), &o)
@@ -121,6 +122,7 @@ func stamped(batch []byte, base int64) []byte {
 func TestRetentionDailyRestarts(t *testing.T) {
 	testenv.Long(t)
 	testenv.Sweep(t)
+	t.Parallel()
 	withFake(t, flusstest.FakeOptions{}, func(t *testing.T, fake *flusstest.Fake) {
 		var ends []int64 // of the log, by day
 		for d := range 40 {

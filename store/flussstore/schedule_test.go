@@ -21,6 +21,7 @@ import (
 // Two stores take turns at random. Whatever they have done, Due must return what a scan of all jobs
 // finds.
 func TestDueAgreesWithScan(t *testing.T) {
+	t.Parallel()
 	var returned, dropped int
 	for seed := range testenv.Sample(t, uint64(100)) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {

@@ -34,6 +34,7 @@ func fileEachHour(t *testing.T, fake *flusstest.Fake, st *flussstore.Store) (end
 }
 
 func TestLastSurvivorOfShortestBucket(t *testing.T) {
+	t.Parallel()
 	onFake(t, func(t *testing.T, fake *flusstest.Fake, st *flussstore.Store) {
 		ends := fileEachHour(t, fake, st)
 		time.Sleep(time.Hour)

@@ -110,6 +110,7 @@ func TestUnreadAppendToRefilledLog(t *testing.T) {
 // However the server's clock behaves and however slowly it responds, no reported time is later than
 // the real one. Only a job's first and last appends get an earlier time, by less than a second.
 func TestUnreadAppendTimes(t *testing.T) {
+	t.Parallel()
 	onFake(t, func(t *testing.T, fake *flusstest.Fake, st *flussstore.Store) {
 		rng := rand.New(rand.NewPCG(1, 2))
 		randomWait := func() time.Duration { return time.Duration(rng.IntN(1200)*rng.IntN(2)) * time.Millisecond }

@@ -17,7 +17,7 @@ import (
 	"github.com/intentlog/intentlog/store/pgstore"
 )
 
-func TestMain(m *testing.M) { testenv.IOBound(m, 4) }
+func TestMain(m *testing.M) { testenv.IOBound(m, 6) }
 
 // role is the tests' database user. It has the rights that Migrate grants.
 const role = "app"

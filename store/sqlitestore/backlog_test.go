@@ -201,6 +201,7 @@ func TestHoldKeepsItsPayloadOnce(t *testing.T) {
 
 // A pass of the loop has just made the lookups, so a Worker on the same log must not repeat them.
 func TestWorkerBesideLoopRepeatsNoLookup(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		const jobs = 20
 		b := newHeldBacklog(t, brokenDesk{}, jobs, []string{"/tickets"}, "late")

@@ -35,7 +35,7 @@ func TestMain(m *testing.M) {
 	} else if path := os.Getenv(shopVariable); path != "" {
 		runShop(path, os.Args[1], os.Args[2])
 	} else {
-		testenv.IOBound(m, 4)
+		testenv.IOBound(m, 6)
 	}
 }
 

@@ -80,6 +80,7 @@ func (g generator) job(t *testing.T) *store.History {
 
 // The scan of raw events skips no job with a result, or with a near miss that would be shown.
 func TestRawScanMissesNothing(t *testing.T) {
+	t.Parallel()
 	g := generator{rand.New(rand.NewPCG(1, 2))}
 	counts := map[match.Grade]int{}
 	for range 1500 {

@@ -225,6 +225,7 @@ func (s *shop) requirePaid(orders string) {
 }
 
 func TestCheckoutDoubleClick(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := newShop(t).start()
 		told := make(chan bool)
@@ -260,6 +261,7 @@ func TestCheckoutWithoutWorker(t *testing.T) {
 }
 
 func TestCheckoutAfterDecline(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := newShop(t).start()
 		require.False(t, s.click("A", "declined"))
@@ -270,6 +272,7 @@ func TestCheckoutAfterDecline(t *testing.T) {
 }
 
 func TestCheckoutRefusedCapture(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := newShop(t).start()
 		for range 2 {
@@ -287,6 +290,7 @@ func TestCheckoutRefusedCapture(t *testing.T) {
 
 func TestCheckoutStored500(t *testing.T) {
 	testenv.Long(t)
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := newShop(t).start()
 		require.True(t, s.click("A", "capture_500"))
@@ -306,6 +310,7 @@ func TestCheckoutStored500(t *testing.T) {
 // Run keeps retrying a stored 500 for as long as the key is valid, and only then asks for a
 // decision.
 func TestCheckoutStored500IsListedAsAutomaticAtFirst(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := newShop(t).start()
 		require.True(t, s.click("A", "capture_500"))
@@ -328,6 +333,7 @@ func TestCheckoutStored500IsListedAsAutomaticAtFirst(t *testing.T) {
 
 func TestCheckoutOutage(t *testing.T) {
 	testenv.Long(t)
+	t.Parallel()
 	for _, outage := range []string{"refused", "503", "responses_lost"} {
 		for _, next := range []string{"A", "B", ""} { // the order that the customer pays afterward, if any
 			t.Run(outage+"/reservation/then_"+cmp.Or(next, "leaves"), func(t *testing.T) {
@@ -369,6 +375,7 @@ func TestCheckoutOutage(t *testing.T) {
 
 // Both customers pass 3-D Secure, but the first has closed the page by then.
 func TestCheckoutClosedPage(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := newShop(t).start()
 		require.False(t, s.click("A", "3ds"))

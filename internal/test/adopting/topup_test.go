@@ -86,6 +86,7 @@ func credit(ctx context.Context, tx *sql.Tx, o store.Outcome) error {
 // The balance runs low three times. Each time, several triggers fire at once, and keep doing so
 // while the charge is open and before it is credited.
 func TestTopUp(t *testing.T) {
+	t.Parallel()
 	for name, fault := range firstChargeFaults {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -138,6 +139,7 @@ func TestTopUp(t *testing.T) {
 // The customer chooses another amount after the first try. The account gets what the card was
 // charged.
 func TestTopUpAmountChanges(t *testing.T) {
+	t.Parallel()
 	const newAmount = 5000
 	for name, want := range map[string]int{"throttled": topUpAmount, "request_lost": topUpAmount, "declined": newAmount} {
 		t.Run(name, func(t *testing.T) {
@@ -166,6 +168,7 @@ func TestTopUpAmountChanges(t *testing.T) {
 // The table charges outlives the log's jobs, so a saved amount can belong to an action that isn't
 // recorded.
 func TestTopUpSavedAmount(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		declined bool
 		want     int

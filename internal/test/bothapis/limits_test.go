@@ -30,6 +30,7 @@ func TestLongLookupNamesItsLimit(t *testing.T) {
 func errOf[T any](_ T, err error) error { return err }
 
 func TestErrorsShortenOversizedNames(t *testing.T) {
+	t.Parallel()
 	Run(t, "in every call", func(t *testing.T, api API) {
 		ctx := t.Context()
 		log := memstore.New(nil)

@@ -56,6 +56,7 @@ func heldBy(t *testing.T, err error) (held *intentlog.HeldError) {
 }
 
 func TestErrorPageIsStoredOnce(t *testing.T) {
+	t.Parallel()
 	pages := func(t *testing.T, log *memstore.Store) int { return strings.Count(recorded(t, log), " ray ") }
 
 	Run(t, "in an hour of 503", func(t *testing.T, api API) {

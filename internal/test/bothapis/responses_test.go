@@ -37,6 +37,7 @@ func utf16(ascii string) string {
 }
 
 func TestResponseWithStatus200(t *testing.T) {
+	t.Parallel()
 	rpc := post("/", `{"method":"pay","params":[],"id":1}`)
 	xmlRequest := intent.POST(Target, "/claims", []byte(`<claim><status>Rejected</status></claim>`))
 	multipart := intent.POST(Target, "/runs", []byte("--b\r\nContent-Disposition: form-data; name=state\r\n\r\nfailed\r\n--b--\r\n")).
@@ -311,6 +312,7 @@ func TestLookupFindsFailedObject(t *testing.T) {
 
 // Neither a fast recovery loop nor a queue that keeps redelivering floods the service.
 func TestRepeatableRequestThatLooksFailed(t *testing.T) {
+	t.Parallel()
 	for kind, row := range map[string]struct {
 		response reply
 		requests int32

@@ -21,6 +21,7 @@ func (s *service) at(host string, c receipt.Contract) intentlog.Target {
 }
 
 func TestUnfinishedRequestLeavesSandbox(t *testing.T) {
+	t.Parallel()
 	const orders = 4
 	for kind, row := range map[string]struct {
 		first    reply

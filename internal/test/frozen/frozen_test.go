@@ -20,11 +20,14 @@ import (
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/test/frozen"
 	_ "github.com/intentlog/intentlog/internal/test/quiet"
+	"github.com/intentlog/intentlog/internal/test/testenv"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/sqlitestore"
 	"github.com/intentlog/intentlog/worker"
 )
+
+func TestMain(m *testing.M) { testenv.IOBound(m, 4) }
 
 // sqlOnly is the prefix of the jobs that exist only in the SQL stores. The files that all stores
 // share leave them out.

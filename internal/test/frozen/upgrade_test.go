@@ -271,6 +271,7 @@ func TestUpgradePostgres(t *testing.T) {
 	for _, r := range frozen.Commits(t, "postgres.sql") {
 		for name, upgrade := range ways {
 			t.Run(string(r)+"/"+name, func(t *testing.T) {
+				t.Parallel()
 				url := oldPostgres(t, r)
 				execSQL(t, url, administered)
 				_, err := pgstore.Open(t.Context(), as("app", url), nil)
