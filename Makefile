@@ -13,6 +13,11 @@ OTHER_POSTGRES ?=
 modules := examples/mcp examples/mysql examples/queue examples/webhook worker/console/browser worker/otelintentlog
 slow_modules := $(addprefix internal/test/,arrowgo bench/peers drivertest ormtest sdktest)
 
+# The race detector makes tests up to ten times slower, so make test only uses it on the library,
+# the proxy and the console. make nightly uses it on every package.
+raced = $(shell go list ./... | grep -Ev '/(cmd|examples|internal/ops|internal/test)/') \
+	./cmd/intentctl/internal/proxy ./internal/ops/webui ./internal/test/wrapped
+
 # $(call each,MODULES,COMMAND) runs a command in each module.
 each = set -e; for module in $(1); do (cd $$module && echo "\# $$module" && $(2)); done
 
@@ -27,7 +32,7 @@ api = go run ./internal/test/api $(1) internal/test/api/intentlog.txt && \
 # in CI. Those mostly simulate hours or wait for Java, so only make nightly repeats them with -race.
 test:
 	go test -timeout 45m ./...
-	INTENTLOG_REQUIRE=$(subst time,,$(INTENTLOG_REQUIRE)) go test -race -timeout 45m ./...
+	INTENTLOG_REQUIRE=$(subst time,,$(INTENTLOG_REQUIRE)) go test -race -timeout 45m $(raced)
 	@$(call each,$(modules),go test ./...)
 
 # actionlint would also run shellcheck and pyflakes where they happen to be installed, and its result
@@ -58,7 +63,7 @@ bench:
 # The slow checks, which CI runs once a day. Each of them can also be run by itself.
 nightly: sweeps soak comparison mutations fuzz slow-modules installs versions platforms
 
-# The long tests with the race detector, and the exhaustive versions of tests that normally run a
+# All tests with the race detector, and the exhaustive versions of tests that normally run a
 # sample: more random seeds, a fault at every system call, more kills, and every version of Flink.
 sweeps:
 	INTENTLOG_REQUIRE=$(INTENTLOG_REQUIRE),time go test -race -timeout 45m ./...
