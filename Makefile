@@ -13,10 +13,11 @@ OTHER_POSTGRES ?=
 modules := examples/mcp examples/mysql examples/queue examples/webhook worker/console/browser worker/otelintentlog
 slow_modules := $(addprefix internal/test/,arrowgo bench/peers drivertest ormtest sdktest)
 
-# The race detector makes tests up to ten times slower, so make test only uses it on the library,
-# the proxy and the console. make nightly uses it on every package.
-raced = $(shell go list ./... | grep -Ev '/(cmd|examples|internal/ops|internal/test)/') \
-	./cmd/intentctl/internal/proxy ./internal/ops/webui ./internal/test/wrapped
+# The race detector makes tests up to ten times slower, so make test uses it only on the two APIs,
+# the packages that schedule and send their requests, the PostgreSQL store and the proxy. make nightly
+# uses it on every package.
+raced := . ./recovery ./worker/... ./internal/test/wrapped ./store/memstore ./store/pgstore \
+	$(addprefix ./internal/,engine httpcall/... limit runner sqlstore) ./cmd/intentctl/internal/proxy
 
 # $(call each,MODULES,COMMAND) runs a command in each module.
 each = set -e; for module in $(1); do (cd $$module && echo "\# $$module" && $(2)); done

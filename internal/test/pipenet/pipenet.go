@@ -37,6 +37,8 @@ func Serve(t *testing.T, server *http.Server) *Network {
 
 // AsDefault replaces http.DefaultTransport with a clone that dials the network, until the test ends.
 func (n *Network) AsDefault(t *testing.T) *http.Transport {
+	t.Setenv("PIPENET_IS_DEFAULT", "1") // This panics if the test is parallel, which it must not be.
+
 	original, _ := http.DefaultTransport.(*http.Transport)
 	clone := original.Clone()
 	clone.Proxy = nil

@@ -25,7 +25,6 @@ import (
 
 // The second delivery sends nothing, and comes after Run has replaced the hold.
 func TestServicesResponse(t *testing.T) {
-	t.Parallel()
 	contract := withLookup(receipt.Contract{HTTP: receipt.HTTP{FinalStatuses: []int{402}}})
 	for _, fault := range []reaction{
 		respond(200, `{"ok":false,"error":"already_in_channel"}`), respond(207, "{}"), respond(200, "<html>", "Content-Type", "text/html"),

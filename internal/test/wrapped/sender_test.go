@@ -25,7 +25,6 @@ import (
 // This file tests who sends a request, and what is sent.
 
 func TestRecoveryNeverSends(t *testing.T) {
-	t.Parallel()
 	auth := intentlog.Bearer("worker")
 	for name, row := range map[string]struct {
 		target intentlog.Target
@@ -71,7 +70,6 @@ func (w *world) recoverInEveryWay() {
 }
 
 func TestPausedCallIsNotSentAfterResume(t *testing.T) {
-	t.Parallel()
 	w := run(t, intentlog.Target{Auth: intentlog.Bearer("worker"), Contract: withKeys}, true, func(w *world) {
 		require.NoError(w, recovery.Pause(w.Context(), w.log, "desk", intentlog.Cancellation{}, time.Time{}))
 		w.deliver("Idempotency-Key", "own-1")
@@ -110,7 +108,6 @@ func TestOneSendForEachRoundTrip(t *testing.T) {
 }
 
 func TestLookupCredentials(t *testing.T) {
-	t.Parallel()
 	inBody := withLookup(receipt.Contract{HTTP: receipt.HTTP{SecretFields: []string{"token"}, BearerField: "token"}})
 	settles := withLookup(receipt.Contract{SettlesWithin: time.Second})
 	for name, row := range map[string]struct {
@@ -150,7 +147,6 @@ func (t addingToken) RoundTrip(req *http.Request) (*http.Response, error) {
 
 // The log doesn't show that such a request needs a token, and the desk tells strangers "not found".
 func TestRunDoesNotLookUpAsAStranger(t *testing.T) {
-	t.Parallel()
 	w := run(t, intentlog.Target{Contract: withLookup(receipt.Contract{SettlesWithin: time.Second})}, true, func(w *world) {
 		w.client.Transport = w.worker.Wrap(addingToken{w.transport})
 		w.next(loseResponse)
@@ -164,7 +160,6 @@ func TestRunDoesNotLookUpAsAStranger(t *testing.T) {
 }
 
 func TestRunKeepsTheReviewOfACall(t *testing.T) {
-	t.Parallel()
 	w := run(t, intentlog.Target{Contract: withLookup(receipt.Contract{})}, true, func(w *world) {
 		w.next(loseRequest)
 		w.deliver()
@@ -309,7 +304,6 @@ func TestEquivalentSendsTheRecord(t *testing.T) {
 
 // Two accounts make the same write under one ID, in every order and with every fault.
 func TestTwoAccounts(t *testing.T) {
-	t.Parallel()
 	faults := []reaction{succeed, respond(429, ""), loseResponse, loseRequest}
 	contracts := []receipt.Contract{withKeys, withLookup(receipt.Contract{SettlesWithin: time.Second})}
 	for n := range 2 * 2 * 4 * 4 * 4 {
@@ -359,7 +353,6 @@ func TestRetryStaysWithItsAccount(t *testing.T) {
 }
 
 func TestDroppedMessage(t *testing.T) {
-	t.Parallel()
 	for name, target := range map[string]intentlog.Target{
 		"without a lookup": {Contract: withKeys},
 		"with a lookup":    {Contract: withLookup(withKeys), Auth: intentlog.Bearer("worker")},
@@ -417,7 +410,6 @@ func TestCancel(t *testing.T) {
 }
 
 func TestQueueWithoutBackoff(t *testing.T) {
-	t.Parallel()
 	const deliveries = 3600
 	plain, wrapped := compare(t, intentlog.Target{}, func(w *world) {
 		for i := range deliveries {
