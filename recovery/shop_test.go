@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"runtime/debug"
 	"strings"
 	"sync"
 	"testing"
@@ -17,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/intentlog/intentlog"
+	_ "github.com/intentlog/intentlog/internal/test/lazygc"
 	"github.com/intentlog/intentlog/internal/test/lookuptest"
 	_ "github.com/intentlog/intentlog/internal/test/quiet"
 	"github.com/intentlog/intentlog/receipt"
@@ -24,11 +24,6 @@ import (
 	"github.com/intentlog/intentlog/store/memstore"
 	"github.com/intentlog/intentlog/worker"
 )
-
-func TestMain(m *testing.M) {
-	debug.SetGCPercent(800) // the heap is tiny, so the collector would run all the time
-	m.Run()
-}
 
 // A shop is a program and its payment service, in simulated time. It recovers with either API, so
 // that a test can compare them.

@@ -9,7 +9,6 @@ import (
 	"maps"
 	"math/rand/v2"
 	"net/http"
-	"runtime/debug"
 	"slices"
 	"strings"
 	"sync"
@@ -26,6 +25,7 @@ import (
 	"github.com/intentlog/intentlog/internal/engine"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/ids"
+	_ "github.com/intentlog/intentlog/internal/test/lazygc"
 	_ "github.com/intentlog/intentlog/internal/test/quiet"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
@@ -33,11 +33,6 @@ import (
 	"github.com/intentlog/intentlog/store/sqlitestore"
 	"github.com/intentlog/intentlog/worker"
 )
-
-func TestMain(m *testing.M) {
-	debug.SetGCPercent(800) // the heap is tiny, so the collector would run all the time
-	m.Run()
-}
 
 // open opens a worker with the target "bank" and closes it when the test ends.
 func open(t *testing.T, log store.WorkerStore, name string, target intentlog.Target, more ...func(*worker.Options)) *worker.Worker {

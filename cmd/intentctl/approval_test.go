@@ -28,8 +28,9 @@ func goAhead(dryRun string) string {
 // A mailer is a log, and a Worker that sends only when the test says so.
 type mailer struct {
 	file
-	worker *worker.Worker
-	result error // of each request
+	targets intentlog.Targets
+	worker  *worker.Worker
+	result  error // of each request
 }
 
 func withMailer(t *testing.T, test func(*testing.T, *mailer)) {
@@ -37,18 +38,31 @@ func withMailer(t *testing.T, test func(*testing.T, *mailer)) {
 		m := &mailer{file: filled(t, 0)}
 		send := func(context.Context, receipt.Request) (*receipt.Receipt, error) { return nil, m.result }
 		absent := func(context.Context, receipt.Request) (*receipt.Receipt, error) { return nil, receipt.ErrAbsent }
-		targets := intentlog.Targets{
+		m.targets = intentlog.Targets{
 			"mail": {Send: send, MaxSends: 1, BreakerThreshold: -1},
 			"post": {Send: send, MaxSends: 1, BreakerThreshold: -1, Contract: receipt.Contract{Lookup: absent, SettlesWithin: 30 * time.Second}},
 		}
 
-		var err error
-		m.worker, err = worker.Open(t.Context(), m.file, &worker.Options{Targets: targets})
-		require.NoError(t, err)
-		defer m.worker.Close()
+		m.openWorker()
+		defer func() { m.worker.Close() }()
 		test(t, m)
 	})
 }
+
+func (m *mailer) openWorker() {
+	var err error
+	m.worker, err = worker.Open(m.t.Context(), m.file, &worker.Options{Targets: m.targets})
+	require.NoError(m.t, err)
+}
+
+// sleepUntil closes the Worker in the meantime, because each of its heartbeats would be a commit.
+func (m *mailer) sleepUntil(end time.Time) {
+	require.NoError(m.t, m.worker.Close())
+	time.Sleep(time.Until(end))
+	m.openWorker()
+}
+
+func (m *mailer) sleep(d time.Duration) { m.sleepUntil(time.Now().Add(d)) }
 
 // enqueue adds an action for a target to n jobs, and returns those.
 func (m *mailer) enqueue(prefix string, n int, target string) (jobs []string) {
@@ -172,7 +186,7 @@ func TestBulkCommandsOnRenewedHolds(t *testing.T) {
 	for _, verb := range []string{"cancel", "reject"} {
 		withMailer(t, func(t *testing.T, m *mailer) {
 			jobs := m.enqueue("old", 2, "mail")
-			time.Sleep(time.Hour)
+			m.sleep(time.Hour)
 			jobs = append(jobs, m.enqueue("young", 1, "mail")...)
 			m.send(receipt.ErrUnprocessed, jobs...)
 			m.run(t.Context(), exitOK, "retry old-1 --by bob --why urgent")
@@ -180,7 +194,7 @@ func TestBulkCommandsOnRenewedHolds(t *testing.T) {
 			command := verb + " --auto --reason throttled --older 1h"
 			dryRun := m.run(t.Context(), exitOK, command)
 			require.Contains(t, dryRun, "1 request, such as old-0")
-			time.Sleep(time.Hour)
+			m.sleep(time.Hour)
 			m.send(receipt.ErrUnprocessed, jobs...)
 
 			m.run(t.Context(), exitOK, command+goAhead(dryRun))

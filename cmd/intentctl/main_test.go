@@ -9,7 +9,6 @@ import (
 	"os"
 	"os/signal"
 	"regexp"
-	"runtime/debug"
 	"strings"
 	"syscall"
 	"testing"
@@ -20,6 +19,7 @@ import (
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
+	_ "github.com/intentlog/intentlog/internal/test/lazygc"
 	_ "github.com/intentlog/intentlog/internal/test/quiet"
 	"github.com/intentlog/intentlog/internal/test/testenv"
 	"github.com/intentlog/intentlog/receipt"
@@ -28,7 +28,6 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	debug.SetGCPercent(400) // the heap is small, so the collector would run all the time
 	testenv.SetParallel(16) // dry runs and pauses wait for a second or two
 	testscript.Main(m, map[string]func(){"intentctl": main, "billing": billing, "invoicing": invoicing})
 }

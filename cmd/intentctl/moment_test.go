@@ -15,12 +15,12 @@ func TestSelectByActionAndTime(t *testing.T) {
 	withMailer(t, func(t *testing.T, m *mailer) {
 		m.enqueueAs("invoice", "before")
 		m.enqueueAs("welcome", "behind")
-		time.Sleep(time.Until(time.Date(2000, 1, 1, 1, 0, 0, 0, time.UTC)) - time.Millisecond)
+		m.sleepUntil(time.Date(2000, 1, 1, 1, 0, 0, 0, time.UTC).Add(-time.Millisecond))
 		m.enqueueAs("invoice", "first", "behind", "held")
 		m.enqueueAs("refund", "other")
 		m.enqueueAs("paid", "first")
 		m.send(io.ErrUnexpectedEOF, "held", "other")
-		time.Sleep(time.Until(time.Date(2000, 1, 1, 2, 0, 0, 0, time.UTC)) - time.Millisecond)
+		m.sleepUntil(time.Date(2000, 1, 1, 2, 0, 0, 0, time.UTC).Add(-time.Millisecond))
 		m.enqueueAs("invoice", "after")
 
 		o := office{t: t, address: m.path}
@@ -48,10 +48,10 @@ func TestAgeCountsFromDryRun(t *testing.T) {
 	t.Parallel()
 	withMailer(t, func(t *testing.T, m *mailer) {
 		m.enqueue("right", 1, "mail")
-		time.Sleep(time.Hour)
+		m.sleep(time.Hour)
 		m.enqueue("wrong", 2, "mail")
 		dryRun := m.ok("cancel --since 10m")
-		time.Sleep(time.Hour)
+		m.sleep(time.Hour)
 		require.Equal(t, "2 requests canceled.\n", m.ok("cancel --since 10m"+goAhead(dryRun)))
 	})
 }

@@ -84,7 +84,7 @@ func TestStopIsDescribedOnce(t *testing.T) {
 			t.Run(name+"/"+shown, func(t *testing.T) {
 				withMailer(t, func(t *testing.T, m *mailer) {
 					prepare(m)
-					time.Sleep(time.Hour)
+					m.sleep(time.Hour)
 					err := m.worker.Cancel(t.Context(), "order-0", "mail", intentlog.Cancellation{By: by, Why: "wrong prices", Stop: true})
 					require.ErrorIs(t, err, intentlog.ErrTooLate)
 					m.send(nil, "order-0")

@@ -21,6 +21,7 @@ import (
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
+	_ "github.com/intentlog/intentlog/internal/test/lazygc"
 	_ "github.com/intentlog/intentlog/internal/test/quiet"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/receipt/provider"

@@ -13,6 +13,7 @@ import (
 	"github.com/intentlog/intentlog/internal/fluss/flusstest"
 	"github.com/intentlog/intentlog/internal/fluss/wire"
 	"github.com/intentlog/intentlog/internal/ids"
+	_ "github.com/intentlog/intentlog/internal/test/lazygc"
 	_ "github.com/intentlog/intentlog/internal/test/quiet"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/flussstore"

@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
+	_ "github.com/intentlog/intentlog/internal/test/lazygc"
 	"github.com/intentlog/intentlog/internal/test/pgtest"
 	_ "github.com/intentlog/intentlog/internal/test/quiet"
 	"github.com/intentlog/intentlog/internal/test/testenv"

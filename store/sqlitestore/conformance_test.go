@@ -15,6 +15,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	_ "github.com/intentlog/intentlog/internal/test/lazygc"
 	_ "github.com/intentlog/intentlog/internal/test/quiet"
 	"github.com/intentlog/intentlog/internal/test/sqlitetest"
 	"github.com/intentlog/intentlog/internal/test/testenv"

@@ -148,11 +148,13 @@ func (s *plainStore) Close() error {
 }
 
 func TestPlainStore(t *testing.T) {
+	t.Parallel()
 	storetest.Run(t, func(*testing.T) storetest.Harness { return newPlainStore("") })
 }
 
 // Each mistake is caught by a case whose requirement describes it.
 func TestCheckBrokenPlainStores(t *testing.T) {
+	t.Parallel()
 	for mistake, in := range map[string]string{
 		"no conflict check":             "append/stale_head",
 		"Load omits the last event":     "append/acknowledged",

@@ -14,5 +14,6 @@ func harness(st *memstore.Store) storetest.Harness {
 }
 
 func TestMemstore(t *testing.T) {
+	t.Parallel()
 	storetest.Run(t, func(*testing.T) storetest.Harness { return harness(memstore.New(nil)) })
 }

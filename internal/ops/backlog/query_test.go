@@ -18,6 +18,7 @@ import (
 	"github.com/intentlog/intentlog/internal/ops/jobs"
 	"github.com/intentlog/intentlog/internal/ops/table"
 	"github.com/intentlog/intentlog/internal/test/holds"
+	_ "github.com/intentlog/intentlog/internal/test/lazygc"
 	"github.com/intentlog/intentlog/internal/test/opstest"
 	"github.com/intentlog/intentlog/internal/test/testenv"
 	"github.com/intentlog/intentlog/receipt"

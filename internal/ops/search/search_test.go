@@ -15,6 +15,7 @@ import (
 	"github.com/intentlog/intentlog/internal/ops/search"
 	"github.com/intentlog/intentlog/internal/ops/table"
 	"github.com/intentlog/intentlog/internal/test/holds"
+	_ "github.com/intentlog/intentlog/internal/test/lazygc"
 	"github.com/intentlog/intentlog/internal/test/opstest"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/memstore"

@@ -2,6 +2,7 @@ package webui_test
 
 import (
 	"testing"
+	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
 
@@ -57,24 +58,26 @@ func TestCloseDuplicatesInBulk(t *testing.T) {
 // An action with a duplicate took effect at least once, so the advice to do it by hand doesn't
 // apply.
 func TestAdviceAfterClosingDuplicates(t *testing.T) {
-	// Beside other tests, a stall of three seconds could split a bulk decision in two.
-	w, _ := losing(t)
-	for _, job := range []string{"twice-1", "twice-2", "twice-3", "twice-4"} {
-		require.NoError(t, holds.Duplicate(t.Context(), w.Log(), job))
-	}
-	const advice = "If the duplicate turns out to be still in effect"
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w, _ := losing(t)
+		for _, job := range []string{"twice-1", "twice-2", "twice-3", "twice-4"} {
+			require.NoError(t, holds.Duplicate(t.Context(), w.Log(), job))
+		}
+		const advice = "If the duplicate turns out to be still in effect"
 
-	_, page := ask(t, w, "/list?reason=duplicate_effect", nil)
-	require.Contains(t, page, advice)
-	ask(t, w, "/decide", formOf(page, "decision", "confirm", "scope", "all", "count", "4"))
+		_, page := ask(t, w, "/list?reason=duplicate_effect", nil)
+		require.Contains(t, page, advice)
+		ask(t, w, "/decide", formOf(page, "decision", "confirm", "scope", "all", "count", "4"))
 
-	_, page = ask(t, w, "/find?decided=1h", nil)
-	require.Contains(t, page, "<b>4 requests</b>")
+		_, page = ask(t, w, "/find?decided=1h", nil)
+		require.Contains(t, page, "<b>4 requests</b>")
 
-	for _, path := range []string{"/find?decided=1h", "/find?text=twice"} {
-		_, page = ask(t, w, path, nil)
-		require.Contains(t, page, "Hold closed by ada", path)
-		require.Contains(t, page, advice, path)
-		require.NotContains(t, page, "not to have happened", path)
-	}
+		for _, path := range []string{"/find?decided=1h", "/find?text=twice"} {
+			_, page = ask(t, w, path, nil)
+			require.Contains(t, page, "Hold closed by ada", path)
+			require.Contains(t, page, advice, path)
+			require.NotContains(t, page, "not to have happened", path)
+		}
+	})
 }

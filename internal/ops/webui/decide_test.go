@@ -320,31 +320,33 @@ func (l *flakyLog) View(ctx context.Context, job string) (store.History, error) 
 // A read that fails says nothing about a hold: it has neither changed nor been dealt with.
 func TestDecideWhileReadFails(t *testing.T) {
 	t.Parallel()
-	for _, row := range []struct{ page, post, scope string }{
-		{"/job?id=j", "/decide", ""},
-		{"/job?id=j", "/check", ""},
-		{"/list", "/decide", "selected"},
-		{"/list", "/check", "selected"},
-	} {
-		w, hold := losing(t)
-		hold("cards", "j", "pay")
-		log := &flakyLog{WorkerStore: w.Log()}
-		console := &bareLog{log}
-		_, page := ask(t, console, row.page, nil)
-		form := formOf(page, "decision", "confirm", "scope", row.scope, "hold", firstHold(page), "count", "1")
+	synctest.Test(t, func(t *testing.T) {
+		for _, row := range []struct{ page, post, scope string }{
+			{"/job?id=j", "/decide", ""},
+			{"/job?id=j", "/check", ""},
+			{"/list", "/decide", "selected"},
+			{"/list", "/check", "selected"},
+		} {
+			w, hold := losing(t)
+			hold("cards", "j", "pay")
+			log := &flakyLog{WorkerStore: w.Log()}
+			console := &bareLog{log}
+			_, page := ask(t, console, row.page, nil)
+			form := formOf(page, "decision", "confirm", "scope", row.scope, "hold", firstHold(page), "count", "1")
 
-		log.failNext.Store(true)
-		status, page := ask(t, console, row.post, form)
-		require.Equal(t, http.StatusServiceUnavailable, status, row)
-		require.Contains(t, page, io.ErrClosedPipe.Error(), row)
-		require.NotContains(t, page, "changed", row)
-		if row.post == "/decide" {
-			require.Contains(t, page, "asked the service</textarea>", "the operator's input is kept")
+			log.failNext.Store(true)
+			status, page := ask(t, console, row.post, form)
+			require.Equal(t, http.StatusServiceUnavailable, status, row)
+			require.Contains(t, page, io.ErrClosedPipe.Error(), row)
+			require.NotContains(t, page, "changed", row)
+			if row.post == "/decide" {
+				require.Contains(t, page, "asked the service</textarea>", "the operator's input is kept")
+			}
+
+			status, _ = ask(t, console, row.post, form)
+			require.Less(t, status, http.StatusBadRequest, row)
 		}
-
-		status, _ = ask(t, console, row.post, form)
-		require.Less(t, status, http.StatusBadRequest, row)
-	}
+	})
 }
 
 func TestCheckSelectionChanged(t *testing.T) {

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
 
@@ -21,31 +22,33 @@ import (
 
 // A bulk decision doesn't hide an earlier one, whether or not the store has an index.
 func TestFindDecisions(t *testing.T) {
-	// Beside other tests, a stall of three seconds could split a bulk decision in two.
-	file, err := sqlitestore.Open(t.Context(), filepath.Join(t.TempDir(), "log.db"), nil)
-	require.NoError(t, err)
-	defer file.Close()
-	for _, log := range []store.WorkerStore{memstore.New(nil), file} {
-		d := &bareLog{log: log}
-		require.NoError(t, holds.Fill(t.Context(), log, 251))
-		_, page := ask(t, d, "/job?id=order-2", nil)
-		ask(t, d, "/decide", formOf(page, "decision", "reject", "why", "not in the book"))
-		for _, auto := range []string{"false", "true"} {
-			_, page = ask(t, d, "/list?order=amount&auto="+auto, nil)
-			_, page = ask(t, d, "/decide", formOf(page, "scope", "all", "decision", "confirm", "anyway", "yes"))
-			if strings.Contains(page, "save again") {
-				ask(t, d, "/decide", formOf(page, "scope", "all", "decision", "confirm"))
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		file, err := sqlitestore.Open(t.Context(), filepath.Join(t.TempDir(), "log.db"), nil)
+		require.NoError(t, err)
+		defer file.Close()
+		for _, log := range []store.WorkerStore{memstore.New(nil), file} {
+			d := &bareLog{log: log}
+			require.NoError(t, holds.Fill(t.Context(), log, 251))
+			_, page := ask(t, d, "/job?id=order-2", nil)
+			ask(t, d, "/decide", formOf(page, "decision", "reject", "why", "not in the book"))
+			for _, auto := range []string{"false", "true"} {
+				_, page = ask(t, d, "/list?order=amount&auto="+auto, nil)
+				_, page = ask(t, d, "/decide", formOf(page, "scope", "all", "decision", "confirm", "anyway", "yes"))
+				if strings.Contains(page, "save again") {
+					ask(t, d, "/decide", formOf(page, "scope", "all", "decision", "confirm"))
+				}
 			}
+			_, page = ask(t, d, "/find?decided=1h", nil)
+			for _, want := range []string{"251 decisions found, 4 shown", "<b>250 requests</b>", "not in the book", "If it turns out to have happened"} {
+				require.Contains(t, page, want)
+			}
+			_, page = ask(t, d, "/find?decided=1h&text=asked+the+service", nil)
+			require.Contains(t, page, "250 decisions found, 100 shown")
+			_, page = ask(t, d, "/find?decided=1h&as=csv", nil)
+			require.Equal(t, 252, strings.Count(page, "\n"))
 		}
-		_, page = ask(t, d, "/find?decided=1h", nil)
-		for _, want := range []string{"251 decisions found, 4 shown", "<b>250 requests</b>", "not in the book", "If it turns out to have happened"} {
-			require.Contains(t, page, want)
-		}
-		_, page = ask(t, d, "/find?decided=1h&text=asked+the+service", nil)
-		require.Contains(t, page, "250 decisions found, 100 shown")
-		_, page = ask(t, d, "/find?decided=1h&as=csv", nil)
-		require.Equal(t, 252, strings.Count(page, "\n"))
-	}
+	})
 }
 
 // failsLate is a log whose scans fail after the last job.

@@ -10,7 +10,6 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/url"
-	"runtime/debug"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -27,6 +26,7 @@ import (
 	"github.com/intentlog/intentlog/internal/ops/jobs"
 	"github.com/intentlog/intentlog/internal/ops/webui"
 	"github.com/intentlog/intentlog/internal/test/holds"
+	_ "github.com/intentlog/intentlog/internal/test/lazygc"
 	_ "github.com/intentlog/intentlog/internal/test/quiet"
 	"github.com/intentlog/intentlog/internal/test/testenv"
 	"github.com/intentlog/intentlog/receipt"
@@ -35,10 +35,8 @@ import (
 	"github.com/intentlog/intentlog/worker"
 )
 
-func TestMain(m *testing.M) {
-	debug.SetGCPercent(400) // the heap is small, so the collector would run all the time
-	testenv.IOBound(m, 8)   // a list with fresh events waits for a second
-}
+// A list with fresh events waits for a second.
+func TestMain(m *testing.M) { testenv.IOBound(m, 24) }
 
 // The browser's tests are in a module of their own: see worker/console/browser.
 

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/intentlog/intentlog"
+	_ "github.com/intentlog/intentlog/internal/test/lazygc"
 	"github.com/intentlog/intentlog/internal/test/proctest"
 	_ "github.com/intentlog/intentlog/internal/test/quiet"
 	"github.com/intentlog/intentlog/internal/test/testenv"

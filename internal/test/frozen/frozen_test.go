@@ -19,6 +19,7 @@ import (
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/test/frozen"
+	_ "github.com/intentlog/intentlog/internal/test/lazygc"
 	_ "github.com/intentlog/intentlog/internal/test/quiet"
 	"github.com/intentlog/intentlog/internal/test/testenv"
 	"github.com/intentlog/intentlog/receipt"

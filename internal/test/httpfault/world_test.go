@@ -20,6 +20,7 @@ import (
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/test/fakeservice"
 	"github.com/intentlog/intentlog/internal/test/faultproxy"
+	_ "github.com/intentlog/intentlog/internal/test/lazygc"
 	_ "github.com/intentlog/intentlog/internal/test/quiet"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/recovery"

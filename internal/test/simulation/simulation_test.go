@@ -3,20 +3,15 @@ package simulation
 import (
 	"flag"
 	"fmt"
-	"runtime/debug"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
+	_ "github.com/intentlog/intentlog/internal/test/lazygc"
 	_ "github.com/intentlog/intentlog/internal/test/quiet"
 )
-
-func TestMain(m *testing.M) {
-	debug.SetGCPercent(800) // the heap is tiny, so the collector would run all the time
-	m.Run()
-}
 
 var runs = flag.Int("runs", 60, "number of runs for each contract, of which a quick run makes a fifth")
 

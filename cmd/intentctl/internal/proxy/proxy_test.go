@@ -20,7 +20,6 @@ import (
 	"path"
 	"path/filepath"
 	"regexp"
-	"runtime/debug"
 	"slices"
 	"strings"
 	"sync"
@@ -35,6 +34,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/intentlog/intentlog"
+	_ "github.com/intentlog/intentlog/internal/test/lazygc"
 	"github.com/intentlog/intentlog/internal/test/pgtest"
 	_ "github.com/intentlog/intentlog/internal/test/quiet"
 	"github.com/intentlog/intentlog/internal/test/testenv"
@@ -47,7 +47,6 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	debug.SetGCPercent(400) // the heap is small, so the collector would run all the time
 	testenv.IOBound(m, 6)
 }
 
