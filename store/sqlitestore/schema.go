@@ -9,6 +9,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/intentlog/intentlog/store"
 )
@@ -32,15 +33,16 @@ var schemaObject = regexp.MustCompile(`(?ms)^CREATE (TRIGGER) (\w+).*?^END;$|^CR
 // object is a table, index, view or trigger of the log.
 type object struct{ typ, name, sql string }
 
-// objects returns what schema creates, in order, without the definitions that it replaces.
-func objects() (all []object) {
+// objects returns what schema creates, in order, without the definitions that it replaces. The
+// pattern is too slow to match in every Open.
+var objects = sync.OnceValue(func() (all []object) {
 	for _, m := range schemaObject.FindAllStringSubmatch(schema, -1) {
 		o := object{typ: strings.ToLower(m[1] + m[3]), name: m[2] + m[4], sql: m[0]}
 		all = slices.DeleteFunc(all, func(earlier object) bool { return earlier.name == o.name })
 		all = append(all, o)
 	}
 	return all
-}
+})
 
 var errNoTables = fmt.Errorf("%w: the database has no table intentlog_log: check the path, or use sqlitestore.New to add a log to an existing database", store.ErrWrongLog)
 
