@@ -17,7 +17,7 @@ func (srv *server) frame(r *http.Request, at, title string) frame {
 // show writes a complete page, or an error if rendering fails.
 func (srv *server) show(w http.ResponseWriter, r *http.Request, status int, view string, data any) {
 	var b bytes.Buffer
-	if err := srv.views[view].Execute(&b, data); err != nil {
+	if err := views()[view].Execute(&b, data); err != nil {
 		srv.Logger.ErrorContext(r.Context(), "page could not be rendered", "view", view, "error", err)
 		http.Error(w, "The page cannot be shown.", http.StatusInternalServerError)
 		return
@@ -33,7 +33,7 @@ func (srv *server) stream(w http.ResponseWriter, r *http.Request, status int, vi
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	w.Header().Set("X-Accel-Buffering", "no") // nginx would buffer the progress reports
 	w.WriteHeader(status)
-	if err := srv.views[view].Execute(ignoreErrors{w}, data); err != nil {
+	if err := views()[view].Execute(ignoreErrors{w}, data); err != nil {
 		srv.Logger.ErrorContext(r.Context(), "page could not be rendered", "view", view, "error", err)
 	}
 }

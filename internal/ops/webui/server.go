@@ -6,7 +6,6 @@ import (
 	"embed"
 	"encoding/hex"
 	"errors"
-	"html/template"
 	"net/http"
 	"time"
 
@@ -35,18 +34,11 @@ type server struct {
 	worker *worker.Worker // nil if the worker runs in another process
 	writer rulings.Writer
 
-	views     map[string]*template.Template
 	version   string        // hash of the static files
 	longReads chan struct{} // limits concurrent searches and exports
 }
 
 func (srv *server) handler() http.Handler {
-	frame := template.Must(template.New("frame.html").Funcs(templateFuncs).ParseFS(files, "html/frame.html", "html/parts.html"))
-	srv.views = map[string]*template.Template{}
-	for _, name := range []string{"overview", "list", "job", "find", "work", "problem"} {
-		srv.views[name] = template.Must(template.Must(frame.Clone()).ParseFS(files, "html/"+name+".html"))
-	}
-
 	mux := http.NewServeMux()
 	sum := sha256.New()
 	for _, name := range []string{"console.css", "console.js", "icon.svg"} {

@@ -5,6 +5,7 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/intentlog/intentlog/internal/history"
@@ -14,6 +15,16 @@ import (
 )
 
 // This file has what the templates in the html directory share.
+
+// views returns the template of each page, by name.
+var views = sync.OnceValue(func() map[string]*template.Template {
+	shared := template.Must(template.New("frame.html").Funcs(templateFuncs).ParseFS(files, "html/frame.html", "html/parts.html"))
+	all := map[string]*template.Template{}
+	for _, name := range []string{"overview", "list", "job", "find", "work", "problem"} {
+		all[name] = template.Must(template.Must(shared.Clone()).ParseFS(files, "html/"+name+".html"))
+	}
+	return all
+})
 
 var templateFuncs = template.FuncMap{
 	"jobs":     display.Jobs,
