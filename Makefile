@@ -64,7 +64,7 @@ bench:
 # The slow checks, which CI runs once a day. Each of them can also be run by itself.
 nightly: sweeps soak comparison mutations fuzz slow-modules installs versions platforms
 
-# All tests with the race detector, and the exhaustive versions of tests that normally run a
+# Every package with the race detector, and the exhaustive versions of tests that normally run a
 # sample: more random seeds, a fault at every system call, more kills, and every version of Flink.
 sweeps:
 	INTENTLOG_REQUIRE=$(INTENTLOG_REQUIRE),time go test -race -timeout 45m ./...

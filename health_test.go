@@ -17,6 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/intentlog/intentlog"
+	"github.com/intentlog/intentlog/internal/test/pipenet"
 )
 
 func TestHealthCheck(t *testing.T) {
@@ -54,11 +55,7 @@ type roundTrip func(*http.Request) (*http.Response, error)
 
 func (f roundTrip) RoundTrip(r *http.Request) (*http.Response, error) { return f(r) }
 
-func replaceDefaultTransport(t *testing.T, with roundTrip) {
-	original := http.DefaultTransport
-	http.DefaultTransport = with
-	t.Cleanup(func() { http.DefaultTransport = original })
-}
+func replaceDefaultTransport(t *testing.T, with roundTrip) { pipenet.SetDefault(t, with) }
 
 func TestHealthCheckHidesURL(t *testing.T) {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -20,6 +20,7 @@ import (
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/backoff"
+	"github.com/intentlog/intentlog/internal/test/pipenet"
 	"github.com/intentlog/intentlog/internal/test/sqltest"
 	"github.com/intentlog/intentlog/internal/test/testenv"
 	"github.com/intentlog/intentlog/receipt"
@@ -69,11 +70,7 @@ func (s *shop) events(job string) int32 {
 }
 
 // serveDefaultTransport sends the requests of health checks to the shop too.
-func (s *shop) serveDefaultTransport() {
-	original := http.DefaultTransport
-	http.DefaultTransport = s
-	s.t.Cleanup(func() { http.DefaultTransport = original })
-}
+func (s *shop) serveDefaultTransport() { pipenet.SetDefault(s.t, s) }
 
 // useSendFunction makes the shop send its requests with Target.Send.
 func (s *shop) useSendFunction() {

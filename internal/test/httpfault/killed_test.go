@@ -34,7 +34,7 @@ func TestMain(m *testing.M) {
 		fmt.Fprintln(os.Stderr, "the worker was not killed:", err)
 		os.Exit(1)
 	}
-	testenv.IOBound(m, 12) // most tests wait for timeouts
+	testenv.IOBound(m, 24) // most tests wait for timeouts
 }
 
 // halfway makes the call and blocks after it has sent a part of the request.

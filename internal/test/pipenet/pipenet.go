@@ -37,16 +37,22 @@ func Serve(t *testing.T, server *http.Server) *Network {
 
 // AsDefault replaces http.DefaultTransport with a clone that dials the network, until the test ends.
 func (n *Network) AsDefault(t *testing.T) *http.Transport {
-	t.Setenv("PIPENET_IS_DEFAULT", "1") // This panics if the test is parallel, which it must not be.
-
 	original, _ := http.DefaultTransport.(*http.Transport)
 	clone := original.Clone()
 	clone.Proxy = nil
 	clone.DialContext = n.Dial
 
-	http.DefaultTransport = clone
-	t.Cleanup(func() { http.DefaultTransport = original })
+	SetDefault(t, clone)
 	return clone
+}
+
+// SetDefault replaces http.DefaultTransport until the test ends.
+func SetDefault(t *testing.T, transport http.RoundTripper) {
+	t.Setenv("PIPENET_IS_DEFAULT", "1") // This panics if the test is parallel, which it must not be.
+
+	original := http.DefaultTransport
+	http.DefaultTransport = transport
+	t.Cleanup(func() { http.DefaultTransport = original })
 }
 
 // Dial has the signature of http.Transport.DialContext.
