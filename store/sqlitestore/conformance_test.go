@@ -36,7 +36,7 @@ func TestMain(m *testing.M) {
 	} else if path := os.Getenv(shopVariable); path != "" {
 		runShop(path, os.Args[1], os.Args[2])
 	} else {
-		testenv.IOBound(m, 12)
+		testenv.IOBound(m, 6)
 	}
 }
 

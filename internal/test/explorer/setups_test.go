@@ -2,15 +2,20 @@ package explorer
 
 import (
 	"flag"
+	"runtime/debug"
 	"slices"
 	"testing"
 	"testing/synctest"
 
-	_ "github.com/intentlog/intentlog/internal/test/lazygc"
 	"github.com/intentlog/intentlog/internal/test/testenv"
 )
 
 var long = flag.Bool("long", false, "explore all setups, including the large ones")
+
+func TestMain(m *testing.M) {
+	debug.SetGCPercent(400) // With -long, the heap is too large for package lazygc.
+	m.Run()
+}
 
 func TestExplore(t *testing.T) {
 	for _, via := range []api{viaDo, viaRun, viaRecover} {

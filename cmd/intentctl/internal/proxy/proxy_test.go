@@ -46,9 +46,7 @@ import (
 	"github.com/intentlog/intentlog/worker"
 )
 
-func TestMain(m *testing.M) {
-	testenv.IOBound(m, 6)
-}
+func TestMain(m *testing.M) { testenv.IOBound(m, 6) }
 
 const clientToken = "client-token"
 
