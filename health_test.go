@@ -55,8 +55,6 @@ type roundTrip func(*http.Request) (*http.Response, error)
 
 func (f roundTrip) RoundTrip(r *http.Request) (*http.Response, error) { return f(r) }
 
-func replaceDefaultTransport(t *testing.T, with roundTrip) { pipenet.SetDefault(t, with) }
-
 func TestHealthCheckHidesURL(t *testing.T) {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Location", "http://[secret")
@@ -93,7 +91,7 @@ func TestHealthCheckHidesURL(t *testing.T) {
 	client := &http.Client{Transport: roundTrip(func(r *http.Request) (*http.Response, error) {
 		return nil, &net.OpError{Op: "dial", Err: &net.DNSError{Name: r.URL.Host, Err: "no such host"}}
 	})}
-	replaceDefaultTransport(t, client.Do)
+	pipenet.SetDefault(t, roundTrip(client.Do))
 	requireHidden("https://secret/token@desk.example")
 }
 
@@ -107,13 +105,13 @@ func (e *endless) Read(p []byte) (int, error) {
 
 func TestHealthCheckIsBounded(t *testing.T) {
 	body := &endless{}
-	replaceDefaultTransport(t, func(r *http.Request) (*http.Response, error) {
+	pipenet.SetDefault(t, roundTrip(func(r *http.Request) (*http.Response, error) {
 		if r.URL.Path == "/hang" {
 			<-r.Context().Done()
 			return nil, r.Context().Err()
 		}
 		return &http.Response{StatusCode: http.StatusOK, Body: io.NopCloser(body)}, nil
-	})
+	}))
 
 	require.NoError(t, intentlog.HealthCheck("https://desk.example/endless")(t.Context()))
 	require.Equal(t, 64<<10, body.read)

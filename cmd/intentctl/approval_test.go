@@ -55,14 +55,12 @@ func (m *mailer) openWorker() {
 	require.NoError(m.t, err)
 }
 
-// sleepUntil closes the Worker in the meantime, because each of its heartbeats would be a commit.
-func (m *mailer) sleepUntil(end time.Time) {
+// sleep waits for d with the Worker closed, because each of its heartbeats would be a commit.
+func (m *mailer) sleep(d time.Duration) {
 	require.NoError(m.t, m.worker.Close())
-	time.Sleep(time.Until(end))
+	time.Sleep(d)
 	m.openWorker()
 }
-
-func (m *mailer) sleep(d time.Duration) { m.sleepUntil(time.Now().Add(d)) }
 
 // enqueue adds an action for a target to n jobs, and returns those.
 func (m *mailer) enqueue(prefix string, n int, target string) (jobs []string) {

@@ -15,12 +15,12 @@ func TestSelectByActionAndTime(t *testing.T) {
 	withMailer(t, func(t *testing.T, m *mailer) {
 		m.enqueueAs("invoice", "before")
 		m.enqueueAs("welcome", "behind")
-		m.sleepUntil(time.Date(2000, 1, 1, 1, 0, 0, 0, time.UTC).Add(-time.Millisecond))
+		m.sleep(time.Until(time.Date(2000, 1, 1, 1, 0, 0, 0, time.UTC)) - time.Millisecond)
 		m.enqueueAs("invoice", "first", "behind", "held")
 		m.enqueueAs("refund", "other")
 		m.enqueueAs("paid", "first")
 		m.send(io.ErrUnexpectedEOF, "held", "other")
-		m.sleepUntil(time.Date(2000, 1, 1, 2, 0, 0, 0, time.UTC).Add(-time.Millisecond))
+		m.sleep(time.Until(time.Date(2000, 1, 1, 2, 0, 0, 0, time.UTC)) - time.Millisecond)
 		m.enqueueAs("invoice", "after")
 
 		o := office{t: t, address: m.path}

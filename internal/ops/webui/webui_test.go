@@ -35,7 +35,7 @@ import (
 	"github.com/intentlog/intentlog/worker"
 )
 
-// A list with fresh events waits for a second.
+// TestMain runs many tests at once, because a list with fresh events waits for a second.
 func TestMain(m *testing.M) { testenv.IOBound(m, 24) }
 
 // The browser's tests are in a module of their own: see worker/console/browser.
