@@ -60,3 +60,22 @@ func call(tb testing.TB, st store.WorkerStore, job string) error {
 	_, err = st.Append(tb.Context(), job, store.Head{Events: 2, Last: e[1].EventID}, e[2:], store.Index{State: store.Ended})
 	return err
 }
+
+// Every idle Worker keeps asking each queue for due jobs.
+func BenchmarkNothingDue(b *testing.B) {
+	for name, room := range map[string]map[string]int{"any_target": nil, "by_target": {"bank": 0}} {
+		b.Run(name, func(b *testing.B) {
+			st, err := sqlitestore.Open(b.Context(), filepath.Join(b.TempDir(), "log.db"), nil)
+			require.NoError(b, err)
+			defer st.Close()
+
+			for b.Loop() {
+				for _, queue := range []store.Queue{store.Enqueued, store.Retries, store.Polls} {
+					due, err := st.Due(b.Context(), queue, 64, time.Minute, room)
+					require.NoError(b, err)
+					require.Empty(b, due)
+				}
+			}
+		})
+	}
+}

@@ -23,13 +23,14 @@ const (
 	fromActiveSQL = ` FROM intentlog_open_jobs INDEXED BY intentlog_open_jobs_active WHERE state = 'active' AND `
 
 	// The queries for due jobs take the queue, the time and a limit. inQueueSQL must have the same
-	// expression as the indexes.
-	inQueueSQL = `CASE WHEN state = 'pending' THEN 2 WHEN state = 'active' AND worker = '' AND reason = '' THEN 0 ELSE 1 END = ?1`
+	// expression as the indexes. Without the plus signs, SQLite would build the queue and the limit
+	// into its plan, and prepare the statement again whenever one of them changes.
+	inQueueSQL = `CASE WHEN state = 'pending' THEN 2 WHEN state = 'active' AND worker = '' AND reason = '' THEN 0 ELSE 1 END = +?1`
 
 	// dueJobsSQL is used if all targets have room. It reads only the jobs that it returns.
 	dueJobsSQL = `SELECT job_id, due_ms` + fromActiveSQL + inQueueSQL + ` AND due_ms <= ?2
 UNION ALL SELECT job_id, due_ms FROM intentlog_open_jobs INDEXED BY intentlog_open_jobs_due WHERE state <> 'active' AND ` + inQueueSQL + ` AND due_ms <= ?2
-ORDER BY due_ms LIMIT ?3`
+ORDER BY due_ms LIMIT +?3`
 	anyDueSQL = `SELECT count(*) > 0 FROM (` + dueJobsSQL + `)`
 
 	// A target without room may have a long backlog ahead of all other jobs. So dueTargetsSQL steps
@@ -38,12 +39,12 @@ ORDER BY due_ms LIMIT ?3`
 	dueTargetsSQL = `WITH RECURSIVE targets (name) AS (
   VALUES ('') UNION ALL SELECT (SELECT target` + fromQueueSQL + ` AND target > name ORDER BY target LIMIT 1) FROM targets WHERE name IS NOT NULL)
 SELECT name, (SELECT due_ms` + fromQueueSQL + ` AND target = name ORDER BY due_ms LIMIT 1) AS first_ms
-FROM targets WHERE first_ms <= ?2 ORDER BY first_ms LIMIT ?3`
+FROM targets WHERE first_ms <= ?2 ORDER BY first_ms LIMIT +?3`
 
 	// These two also take the end of the lease, and the second a target.
 	leaseSQL       = `UPDATE intentlog_open_jobs SET due_ms = ?4 WHERE job_id IN (SELECT job_id FROM (` + dueJobsSQL + `)) RETURNING ` + entryColumns
 	leaseTargetSQL = `UPDATE intentlog_open_jobs SET due_ms = ?4 WHERE job_id IN (
-  SELECT job_id` + fromQueueSQL + ` AND target = ?5 AND due_ms <= ?2 ORDER BY due_ms LIMIT ?3) RETURNING ` + entryColumns
+  SELECT job_id` + fromQueueSQL + ` AND target = ?5 AND due_ms <= ?2 ORDER BY due_ms LIMIT +?3) RETURNING ` + entryColumns
 
 	listSQL = `SELECT * FROM (SELECT ` + entryColumns + fromActiveSQL + `%[1]s ORDER BY since_ms, job_id LIMIT %[2]d)
 UNION ALL SELECT ` + entryColumns + ` FROM intentlog_open_jobs INDEXED BY intentlog_open_jobs_since WHERE state <> 'active' AND %[1]s
