@@ -101,6 +101,8 @@ func (p *mutation) apply(root string) (map[string]string, error) {
 	if err != nil {
 		return nil, err
 	}
+	names = slices.DeleteFunc(names, func(name string) bool { return strings.HasSuffix(name, "_test.go") })
+
 	changed := map[string]string{}
 	for _, e := range p.edits {
 		old := strings.TrimRight(e[0], "\n")
@@ -114,7 +116,7 @@ func (p *mutation) apply(root string) (map[string]string, error) {
 				}
 				text = string(b)
 			}
-			if n := strings.Count(text, old); n > 0 && !strings.HasSuffix(name, "_test.go") {
+			if n := strings.Count(text, old); n > 0 {
 				count += n
 				changed[name] = strings.Replace(text, old, strings.TrimRight(e[1], "\n"), 1)
 			}

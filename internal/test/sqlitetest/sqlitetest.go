@@ -112,6 +112,7 @@ func begin(ctx context.Context, log store.WorkerStore, job, detail string) error
 func (d driver) conformance(t *testing.T) {
 	for _, connections := range []int{1, 8} {
 		t.Run(fmt.Sprint("connections=", connections), func(t *testing.T) {
+			t.Parallel()
 			storetest.Run(t, func(t *testing.T) storetest.Harness {
 				path := tempFile(t)
 				open := func() (store.Store, error) {
