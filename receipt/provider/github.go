@@ -204,8 +204,5 @@ func gitHubAuthor(ctx context.Context, r receipt.Request) (func(gitHubUser) bool
 // hasWord reports whether text contains an action's ID as a separate word. For example, 1/mail is
 // found neither in 11/mail nor in 1/mail-2.
 func hasWord(text, action string) bool {
-	if !strings.Contains(text, action) { // true of nearly every text, and far cheaper than the pattern
-		return false
-	}
 	return regexp.MustCompile(`(^|[^\w.:/~-]|<!--)` + regexp.QuoteMeta(action) + `[.:]?($|[^\w.:/~-]|-->)`).MatchString(text)
 }
