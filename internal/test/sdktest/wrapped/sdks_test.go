@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"time"
 
@@ -119,7 +120,7 @@ func serveGitHub(s *service, w http.ResponseWriter, r *http.Request, body []byte
 
 	w.Header().Set("X-Github-Request-Id", "r1")
 	switch {
-	case r.Header.Get("Authorization") != "Bearer ghp_test":
+	case !slices.Contains([]string{"Bearer ghp_test", "token " + appToken}, r.Header.Get("Authorization")):
 		respond(w, "", 401, `{"message":"Bad credentials"}`)
 		return
 	case r.URL.Path == "/user":
@@ -275,7 +276,12 @@ func isSigned(r *http.Request, body []byte) bool {
 			again.Header[http.CanonicalHeaderKey(name)] = r.Header.Values(name)
 		}
 	}
+
+	keys := awsKeys.Value
+	if r.Header.Get("X-Amz-Security-Token") != "" {
+		keys = roleKeys
+	}
 	at, _ := time.Parse("20060102T150405Z", r.Header.Get("X-Amz-Date"))
-	err := v4.NewSigner().SignHTTP(r.Context(), awsKeys.Value, again, fmt.Sprintf("%x", sha256.Sum256(body)), "sqs", region, at)
+	err := v4.NewSigner().SignHTTP(r.Context(), keys, again, fmt.Sprintf("%x", sha256.Sum256(body)), "sqs", region, at)
 	return err == nil && again.Header.Get("Authorization") == got
 }

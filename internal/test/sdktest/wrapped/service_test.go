@@ -36,6 +36,7 @@ type service struct {
 	effects [][]byte          // the bodies of the writes that took effect
 	keys    map[string]string // responses, by idempotency key
 	deleted int               // SQS's messages that a consumer has deleted
+	logins  int               // how often credentials were issued
 }
 
 type handler func(s *service, w http.ResponseWriter, r *http.Request, body []byte)
@@ -71,12 +72,12 @@ func (s *service) commit(body []byte) int {
 	return len(s.effects)
 }
 
-type counts struct{ writes, effects int }
+type counts struct{ writes, effects, logins int }
 
 func (s *service) counts() counts {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return counts{s.writes, len(s.effects)}
+	return counts{s.writes, len(s.effects), s.logins}
 }
 
 // plain returns a client that reaches the fake under every host name.
@@ -91,7 +92,11 @@ func (s *service) plain() *http.Client {
 
 // wrapped returns the plain client after wrapping it. Run is running, and must send nothing.
 func (s *service) wrapped(t *testing.T, target intentlog.Target) (*http.Client, *worker.Worker) {
-	w := intenttest.Open(t, &worker.Options{Targets: intentlog.Targets{"service": target}})
+	return s.wrappedWith(t, &worker.Options{Targets: intentlog.Targets{"service": target}})
+}
+
+func (s *service) wrappedWith(t *testing.T, opts *worker.Options) (*http.Client, *worker.Worker) {
+	w := intenttest.Open(t, opts)
 	go w.Run(t.Context())
 
 	client := s.plain()
