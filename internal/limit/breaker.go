@@ -172,11 +172,10 @@ func (b *breaker) label() string {
 	return b.endpoint
 }
 
-// delay returns why a request must wait for the open breaker, or nil if the next probe is due. For
-// this request, it is due at most longest after the last one.
-func (b *breaker) delay(longest time.Duration) *DelayError {
+// delay returns why a request must wait for the open breaker, or nil if its probe is due.
+func (b *breaker) delay(due time.Time) *DelayError {
 	b.used = time.Now()
-	wait := min(time.Until(b.nextProbe()), longest-time.Since(b.lastProbe))
+	wait := time.Until(due)
 	if wait <= 0 {
 		return nil
 	}
@@ -212,6 +211,18 @@ func (b *breaker) nextProbe() time.Time {
 		longest = min(max(5*time.Minute, outage/10), time.Hour)
 	}
 	return b.lastProbe.Add(min(firstProbeWait<<min(b.probes, 20), longest))
+}
+
+// nextProbeWithin is like nextProbe, but at most longest after the last probe.
+func (b *breaker) nextProbeWithin(longest time.Duration) time.Time {
+	return b.lastProbe.Add(min(b.nextProbe().Sub(b.lastProbe), longest))
+}
+
+// nextWrappedProbe is like nextProbe for a wrapped call. Nothing sends a refused one later, so it
+// pays with more reviews for noticing the end of an outage sooner.
+func (b *breaker) nextWrappedProbe() time.Time {
+	outage := b.lastProbe.Sub(b.opened)
+	return b.lastProbe.Add(min(max(outage/10, 2*time.Second), time.Minute))
 }
 
 // probe is a request that tests an open breaker.

@@ -41,10 +41,13 @@ type Request struct {
 	// SDKRetry marks the retry of an SDK that has seen the service's response and follows its own
 	// backoff. It ignores both the breaker and the target's Retry-After.
 	SDKRetry bool
-	// Wrapped marks the request of a program that handles rate limits itself. It ignores the
-	// Retry-After that another request has received, because an error in place of the service's own
-	// 429 would bypass that handling.
+	// Wrapped marks the request of a program that handles failures itself, and may drop a write that
+	// is refused. It ignores the Retry-After that another request has received, because an error in
+	// place of the service's own 429 would bypass that handling. Only the limits that the target sets
+	// apply to it, and the breaker only if that spares a review.
 	Wrapped bool
+	// RetryableFor is how long the request could be sent again without manual review, if it failed.
+	RetryableFor time.Duration
 	// Backlog marks a request of Run, for which no caller is waiting.
 	Backlog bool
 	// Scheduled marks such a request if its job is within the target's [Window]. Those of RunOnce
@@ -85,7 +88,7 @@ func (l *Limiter) Acquire(ctx context.Context, req Request) (*Permit, error) {
 		return nil, err
 	}
 
-	p.allotment, err = p.quota.acquire(ctx, req.Scheduled)
+	p.allotment, err = p.quota.acquire(ctx, req)
 	if err == nil {
 		err = p.admit() // The service may have failed while this request waited.
 	}
@@ -187,7 +190,11 @@ func (p *Permit) delay() *DelayError {
 	}
 
 	if own := p.ownBreaker(); own != nil {
-		if delay := own.delay(receipt.Forever); delay != nil {
+		due := own.nextProbe()
+		if p.request.Wrapped {
+			due = own.nextWrappedProbe()
+		}
+		if delay := own.delay(due); delay != nil {
 			return delay
 		}
 	}
@@ -197,9 +204,9 @@ func (p *Permit) delay() *DelayError {
 	case shared == nil:
 		return nil
 	case own == nil || !own.toldHost || time.Since(own.failed) > forgetAfter: // It has no recent failure that the shared breaker counts.
-		return shared.delay(healthyProbeWait)
+		return shared.delay(shared.nextProbeWithin(healthyProbeWait))
 	}
-	return shared.delay(receipt.Forever)
+	return shared.delay(shared.nextProbe())
 }
 
 // ownBreaker returns the target's breaker if it is open and the request must obey it, and otherwise
@@ -221,7 +228,15 @@ func (p *Permit) sharedBreaker() *breaker {
 }
 
 func (p *Permit) obeysBreaker() bool {
-	return !p.request.SafeRetry && !p.request.SDKRetry && p.limiter.config.BreakerThreshold >= 0
+	r := p.request
+	return !r.SafeRetry && !r.SDKRetry && !r.outlastsOutage(r.RetryableFor) && p.limiter.config.BreakerThreshold >= 0
+}
+
+// outlastsOutage reports whether the request is wrapped, and can be retried for so long that the
+// breaker would spare no review. An open breaker would only keep the program from noticing that the
+// service is back.
+func (r Request) outlastsOutage(retryableFor time.Duration) bool {
+	return r.Wrapped && retryableFor > time.Hour
 }
 
 // Result is what a request has shown about the health of its service. The zero Result shows
@@ -251,6 +266,9 @@ func (p *Permit) Release(result Result) {
 
 	if p.request.HadRetryAfter && len(p.probes) == 0 {
 		result.RetryAfter = 0
+	}
+	if p.request.outlastsOutage(result.RetryableFor) {
+		result.Failure = ""
 	}
 
 	// The result must be noted before the slot is freed, or the next request would overtake it.

@@ -58,15 +58,20 @@ type allotment struct {
 
 // acquire waits until a request is within the limits. The caller passes the result to release, even
 // after an error.
-func (q *quota) acquire(ctx context.Context, isScheduled bool) (got allotment, err error) {
+func (q *quota) acquire(ctx context.Context, req Request) (got allotment, err error) {
 	needed := []*slots{q.slots}
 	longest := longestRateWait
-	if isScheduled {
+	switch {
+	case req.Scheduled:
 		needed = []*slots{q.scheduled, q.slots}
 		longest = longestScheduledWait
+	case req.Wrapped && q.config.Parallel <= 0: // The program has chosen its own concurrency.
+		needed = nil
 	}
 
-	q.awaitFirst(ctx)
+	if !req.Wrapped {
+		q.awaitFirst(ctx)
+	}
 	for _, s := range needed {
 		if err := s.acquire(ctx); err != nil {
 			return got, err
