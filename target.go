@@ -130,8 +130,9 @@ type Target struct {
 	// Redirects, the retry after a 401 and failures to connect don't count. Defaults to 3.
 	MaxSends int
 	// Parallel (Worker only) limits the number of concurrent requests to the target, across all
-	// workers of the log, although each worker may always send one. Defaults to 64 for each worker.
-	// Worker.Run may send fewer at once, however high the limit is.
+	// workers of the log, although each worker may always send one. Defaults to 64 for each worker,
+	// and to no limit for the calls of Worker.Wrap. Worker.Run may send fewer at once, however high
+	// the limit is.
 	Parallel int
 	// PerSecond (Worker only) limits the rate of requests to the target, across all workers of the
 	// log. Lookups have a separate limit of the same size, so if the service counts lookups too,

@@ -32,6 +32,8 @@ type HTTP struct {
 	// empty, a POST or PATCH without a body is refused, unless the contract declares KeyTTL or
 	// Repeatable for it, or the intent has its own key in that header. The best remedy is a body,
 	// such as {}, because Varnish resends a request without one even if it has no key.
+	//
+	// Worker.Wrap adds a key only if the contract has KeyHeader, Key, KeyTTL, Lookup or ParseObject.
 	KeyHeader string
 
 	// Key converts an action ID, such as "order-1729/charge", to the idempotency key that is sent.
@@ -161,8 +163,8 @@ type HTTP struct {
 
 	// KeepHeaders lists additional response headers to record with a receipt, so that they are
 	// still there when a repeated call is answered from the log. Common ones, such as Content-Type,
-	// Location, ETag and request IDs, are always recorded. Headers that may contain credentials
-	// aren't allowed.
+	// Location, ETag and request IDs, are always recorded, and Worker.Wrap records all that don't go
+	// stale. Headers that may contain credentials aren't allowed.
 	KeepHeaders []string
 
 	// SecretFields lists the fields of request bodies that contain credentials, such as "api_key".

@@ -31,6 +31,7 @@ type targets struct {
 	logger       *slog.Logger
 	warned       sync.Map    // the warnings that warnOnce has logged, each as a target's name and a message
 	warnedTTLs   sync.Map    // the values of KeyTTL that warnShortRetention has reported
+	warnedLogins sync.Map    // the hosts and segments that warnGuessedLogin has reported
 	findFailures faillog.Log // by target
 }
 
@@ -136,6 +137,16 @@ func (all *targets) warnReplacedKey(ctx context.Context, target string) {
 func (all *targets) warnUnprotected(ctx context.Context, target string) {
 	all.warnOnce(ctx, target, "a write without an ID is sent unrecorded, so it can take effect twice; "+
 		"pass it a context from worker.WithID, or if it has no effect, list it in the contract's HTTP.NoEffect")
+}
+
+// warnGuessedLogin warns that a write under an ID was taken for a login. The rest of its path may be
+// a secret.
+func (all *targets) warnGuessedLogin(ctx context.Context, host, segment string) {
+	_, warned := all.warnedLogins.LoadOrStore(host+"/"+segment, true)
+	if !warned {
+		all.logger.WarnContext(ctx, "a write under an ID looks like a login, and is sent unrecorded; if it is one, list it in the contract's HTTP.NoEffect; "+
+			"otherwise it can take effect twice, so add a target whose Base is its whole URL", "host", strings.Clone(host), "last_segment", strings.Clone(segment))
+	}
 }
 
 func (all *targets) warnOnce(ctx context.Context, target, message string, args ...any) {

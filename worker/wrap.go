@@ -26,17 +26,18 @@ import (
 // A body that appears to hold a password is refused too, with [intent.ErrInvalid].
 //
 // Everything else goes to next untouched: writes without an ID, requests with a safe method such as
-// GET, OAuth 2.0 token forms, and those in the contract's HTTP.NoEffect. The worker logs a warning
-// for the first write without an ID to each target. Inside [Worker.Call], a request belongs to that
-// Call, unless its function has added an ID.
+// GET, those in the contract's HTTP.NoEffect, and [logins]. The worker logs a warning for the first
+// write without an ID to each target, and for a POST that only looks like a login, as /session does.
+// Inside [Worker.Call], a request belongs to that Call, unless its function has added an ID.
 //
 // # Who sends
 //
-// Only a call for that very action sends it, at most once for each RoundTrip, apart from redirects.
-// It has the call's own credentials and the program's own idempotency key, if there is one, and goes
-// through next, unless the target has a Transport. [Worker.Run] never sends it. If a retry is safe,
-// the action is held as [receipt.ReasonAwaitingCall] until the program calls again, or someone
-// cancels it. Run can look it up or poll it only if the target has Auth.
+// Only a call for that very action sends it, at most once for each RoundTrip, apart from redirects
+// and from HTTP/2 connections that the server has retired. It has the call's own credentials and the
+// program's own idempotency key, if there is one, and goes through next, unless the target has a
+// Transport. [Worker.Run] never sends it. If a retry is safe, the action is held as
+// [receipt.ReasonAwaitingCall] until the program calls again, or someone cancels it. Run can look it
+// up or poll it only if the target has Auth.
 //
 // # What the program gets
 //
@@ -49,6 +50,8 @@ import (
 // can supply that; see [intentlog.Resolution].
 //
 // See https://github.com/intentlog/intentlog/blob/main/docs/adopting.md.
+//
+// [logins]: https://github.com/intentlog/intentlog/blob/main/docs/clients.md#logins
 func (w *Worker) Wrap(next http.RoundTripper) http.RoundTripper {
 	names := map[*httpcall.Service]string{}
 	for name, svc := range w.targets.named {
@@ -57,7 +60,10 @@ func (w *Worker) Wrap(next http.RoundTripper) http.RoundTripper {
 		}
 	}
 
-	wrapper := &sdkcall.Wrapper{Next: next, Targets: names, Perform: w.performWrapped, Go: w.goroutines.start, Unprotected: w.targets.warnUnprotected}
+	wrapper := &sdkcall.Wrapper{
+		Next: next, Targets: names, Perform: w.performWrapped, Go: w.goroutines.start,
+		Unprotected: w.targets.warnUnprotected, GuessedLogin: w.targets.warnGuessedLogin,
+	}
 	return wrapper.Init()
 }
 

@@ -59,6 +59,9 @@ type Result struct {
 	// KeyReplaced reports that the request may have been processed without its recorded idempotency
 	// key.
 	KeyReplaced bool
+	// IsRetired reports, for Unprocessed, that an HTTP/2 server was closing the connection
+	// gracefully, so that another would probably work.
+	IsRetired bool
 	// Sandbox has the signs that a receipt comes from a test environment.
 	Sandbox history.Sandbox
 	// IsObject reports, for Rejected, that the service has an object that has failed. Otherwise it

@@ -52,7 +52,7 @@ func encode(detail any) string {
 
 // workerClaim returns the claim under which the call may send requests.
 func (j *journal) workerClaim() history.Claim {
-	claim := history.Claim{Worker: j.engine.Options.Worker, Incarnation: j.engine.Options.Incarnation, Program: j.program}
+	claim := history.Claim{Worker: j.engine.Options.Worker, Incarnation: j.engine.Options.Incarnation, Program: j.program, Sends: j.sends}
 	if lease := cmp.Or(j.lease, j.engine.Options.Lease); lease != history.DefaultLease {
 		claim.LeaseMS = max(lease.Milliseconds(), 1)
 	}

@@ -36,6 +36,7 @@ type journal struct {
 	// isImpatient keeps the call from waiting for another worker. A wrapped program has its own
 	// timeouts and retries.
 	isImpatient bool
+	sends       string // of the call's claims; see [history.Claim]
 
 	// id identifies the call, and is part of its event IDs. After an unacknowledged append the call
 	// takes a new ID, so that its later events can't be confused with those that may still be

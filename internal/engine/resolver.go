@@ -38,6 +38,7 @@ type resolver struct {
 	want       *Request         // nil unless the caller has asked for this very action
 	client     *httpcall.Client // the SDK that waits for the response; may be nil
 	isSDKRetry bool             // see Request.IsSDKRetry
+	call       comparison       // zero unless the call is wrapped
 
 	// The action's request and its service. If there is no such service, noTarget says why.
 	req      history.Request
@@ -91,12 +92,13 @@ func (s *resolver) prepareLookup(a *history.Action) func(_ context.Context, time
 	if a.Stop != nil {
 		r.Intent.Expires = time.Now() // A lookup may be leaving the answer to a retry, which won't come.
 	}
-	if s.sendsAsIs(a) { // The lookup must ask the account that a retry would reach.
+	if s.looksUpAsIs(a) {
 		r.Intent.Header = s.want.AsSent().Header
 	}
 	span := s.span("lookup")
 	askedAt := s.journal.clock.earliest()
 	keyReplaced := s.keyReplaced || a.KeyReplaced
+	sentOtherHeaders := a.MayHaveSent(history.SendsSigned, s.journal.hasUnusedGrant(a))
 
 	return func(ctx context.Context, timeout time.Duration) {
 		ctx, endSpan := s.engine.Options.Trace(ctx, span)
@@ -107,6 +109,9 @@ func (s *resolver) prepareLookup(a *history.Action) func(_ context.Context, time
 			// invite an operator to retry.
 			err := errors.New("the Transport may have changed the idempotency key, so finding no record proves nothing; search the service by the request's contents")
 			s.lookup = &decide.Result{Reason: receipt.ReasonNoLookup, Err: err}
+		}
+		if sentOtherHeaders && s.lookup.Is(decide.Absent) {
+			s.lookup = &decide.Result{Reason: receipt.ReasonNoLookup, Err: errOtherHeaders}
 		}
 		endSpan(s.lookup.Err)
 	}
@@ -123,6 +128,7 @@ func (s *resolver) findService(ctx context.Context, a *history.Action) (err erro
 		if err != nil {
 			return err
 		}
+		s.compareCall()
 	}
 
 	if s.svc == nil && s.noTarget == nil {

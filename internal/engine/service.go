@@ -136,7 +136,7 @@ func (s *Service) keyFor(req *history.Request) (string, error) {
 	}
 
 	err = httpcall.CheckEmptyBody(s.Contract, req.AsSent())
-	if err != nil && req.Wrapped { // The program has sent no key, and the contract needs none.
+	if req.Wrapped && (err != nil || !httpcall.UsesKey(s.Contract)) { // The program has sent no key, and the contract needs none.
 		req.Terms.KeyHeader = "-"
 		return key, nil
 	}

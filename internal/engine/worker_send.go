@@ -97,7 +97,8 @@ func (s *resolver) admission(a *history.Action) limit.Request {
 	// A resend has waited out its own backoff. If it is turned away, only the breaker limits its
 	// attempts.
 	wasTurnedAway := isResend(a) && a.Status == history.Held
-	isSafeRetry := a.Requests() > 0 && !isForced && !wasTurnedAway && s.facts(a).MayHaveArrived()
+	f := s.facts(a)
+	isSafeRetry := a.Requests() > 0 && !isForced && !wasTurnedAway && f.MayHaveArrived()
 	return limit.Request{
 		Method:    s.req.Method,
 		Path:      s.req.Path,
@@ -107,6 +108,7 @@ func (s *resolver) admission(a *history.Action) limit.Request {
 		Backlog:   s.role == forRun,
 		Scheduled: s.place != nil,
 
+		RetryableFor:  f.RetryableFor(),
 		FirstOfCall:   s.role == forCaller && s.response == nil,
 		HadRetryAfter: a.HadRetryAfter || s.attempts.hadRetryAfter,
 	}
@@ -125,7 +127,7 @@ func (s *resolver) outgoing(a *history.Action) httpcall.Outgoing {
 	return httpcall.Outgoing{
 		Request: s.request(a), Significant: s.req.Header, Missing: s.req.Missing,
 		Client: s.client, Location: s.attempts.redirect, Redirects: s.attempts.redirects, BeginBy: s.beginBy(),
-		AsIs: s.sendsAsIs(a), WithoutKey: a.Wrapped && a.Terms.KeyHeader == "-" && !a.KeyReplaced,
+		AsIs: s.sendsAsIs(a), IsOnlyEquivalent: s.call.differs, WithoutKey: a.Wrapped && a.Terms.KeyHeader == "-" && !a.KeyReplaced,
 	}
 }
 

@@ -27,6 +27,7 @@ type attempts struct {
 	sends           int // requests that count toward MaxSends; see noteAttempt
 	backoffs        int
 	redirects       int // in a row
+	retired         int // requests that a retired connection has turned away; see [resolver.resendsAtOnce]
 	throttled       int // requests that a rate limit has turned away
 	reauthenticated bool
 	wasThrottled    bool // that happened in the last call before this one
@@ -47,6 +48,13 @@ func (s *resolver) noteAttempt(result *decide.Result, redirect *url.URL) {
 		return
 	}
 
+	if s.client.IsWrapped() && result.IsRetired {
+		s.attempts.retired++
+	}
+	if s.resendsAtOnce() {
+		return
+	}
+
 	s.attempts.redirects = 0
 	switch {
 	case refusesCredentials(result) && s.canReauthenticate():
@@ -57,6 +65,13 @@ func (s *resolver) noteAttempt(result *decide.Result, redirect *url.URL) {
 		s.attempts.backoffCause = result
 		s.attempts.sends++
 	}
+}
+
+// resendsAtOnce reports whether a wrapped call repeats a request that an HTTP/2 server has turned
+// away by retiring its connection. Without the wrapping, net/http would do that, as often.
+func (s *resolver) resendsAtOnce() bool {
+	const maxResends = 6
+	return s.client.IsWrapped() && s.response.IsRetired && s.attempts.retired <= maxResends
 }
 
 func (s *resolver) canReauthenticate() bool {
@@ -71,7 +86,7 @@ func (s *resolver) hasSentEnough() bool {
 	}
 
 	if s.client.IsWrapped() { // Its program decides whether to try again.
-		return s.response != nil && s.attempts.redirect == nil
+		return s.response != nil && s.attempts.redirect == nil && !s.resendsAtOnce()
 	}
 
 	cause := s.attempts.backoffCause
@@ -94,13 +109,15 @@ func (s *resolver) hasSentEnough() bool {
 // a later call and reports that it is done.
 func (s *resolver) backOff(ctx context.Context, a *history.Action) (done bool, err error) {
 	wait := s.backoffFor(s.attempts.backoffCause)
-	if !s.mayWait(ctx, wait, s.attempts.backoffCause) {
+	delay := delayOf(s.attempts.backoffCause)
+	if left := s.leftForBreaker(ctx); left > 0 && delay != nil && delay.Closed != nil {
+		wait = min(wait, left)
+	} else if !s.mayWait(ctx, wait, s.attempts.backoffCause) {
 		return true, s.leaveForLater(ctx, a)
 	}
 
 	// Before a long sleep, record a hold to give an unused grant back: see [maxClaimedWait]. After
 	// the sleep, appendClaim resolves that hold to get a new grant.
-	delay := delayOf(s.attempts.backoffCause)
 	if s.journal.hasUnusedGrant(a) && (delay != nil || elapsed(s.journal.appendedAt)+wait > maxClaimedWait) {
 		if err := s.leaveForLater(ctx, a); err != nil {
 			return false, err
@@ -167,6 +184,23 @@ func (s *resolver) mayWait(ctx context.Context, wait time.Duration, cause *decid
 	delay := delayOf(cause)
 	isRetryAfter := cause.RetryAfter > 0 || (delay != nil && delay.Closed == nil)
 	return (hasDeadline && isRetryAfter) || elapsed(s.begun)+wait <= maxBusy
+}
+
+// leftForBreaker returns how much longer a wrapped call waits for an open circuit breaker, or zero
+// for any other call. Half of the program's timeout is left for the request.
+//
+// The call waits even if no probe is due in time. If it failed at once, a worker would use up the
+// attempts of its whole queue between two probes.
+func (s *resolver) leftForBreaker(ctx context.Context) time.Duration {
+	if !s.client.IsWrapped() {
+		return 0
+	}
+
+	patience := maxBusy
+	if deadline, ok := ctx.Deadline(); ok {
+		patience = min(patience, deadline.Sub(s.begun)/2)
+	}
+	return patience - elapsed(s.begun)
 }
 
 // releasingGrantIfSlow calls wait, which may block for an unknown time. If the call has an unused

@@ -40,8 +40,8 @@ type Action struct {
 	Detail string // of ACTION_REQUESTED, as encoded by [Request.Encode]
 	Erased bool   // the job was erased after the action had ended, so its events have no data
 
-	Wrapped     bool // see [Request]
-	requestStep int32
+	Wrapped        bool // see [Request]
+	requestAttempt int32
 
 	RequestedMS int64
 	EmittedMS   int64 // time of the request by its writer's clock
@@ -54,9 +54,9 @@ type Action struct {
 	// FirstSendMS is a lower bound for the time of the first of those requests, including that of
 	// Grant, or 0 if there is none. LastSendMS is an upper bound for the last one that Sent counts.
 	FirstSendMS, LastSendMS int64
-	// SentAsRecorded reports that Sent counts the request of the call that recorded the action.
-	SentAsRecorded bool
-	failures       []string // the ways in which those requests have ended; see [Action.Failure]
+	grantSends              string   // the Sends of the claim that has Grant
+	sentKinds               []string // and of those that Sent counts; see [Action.MayHaveSent]
+	failures                []string // the ways in which those requests have ended; see [Action.Failure]
 
 	// Void is how many of the requests that Sent counts are proved to have had no effect: a lookup
 	// found nothing when they could no longer arrive. They may still have left a failed object.
@@ -182,6 +182,12 @@ func (a *Action) Requests() int {
 // MayHaveArrived reports whether the service may have processed a request of the action.
 func (a *Action) MayHaveArrived() bool {
 	return a.Requests() > 0 || a.Accepted != "" || a.Status == Confirmed
+}
+
+// MayHaveSent reports whether a request with the given Claim.Sends may have arrived. isGrantUnused
+// leaves out the current grant.
+func (a *Action) MayHaveSent(sends string, isGrantUnused bool) bool {
+	return slices.Contains(a.sentKinds, sends) || (a.Grant != 0 && !isGrantUnused && a.grantSends == sends)
 }
 
 // IsPlaceholder reports whether the action was canceled before its request was recorded. Its empty

@@ -46,9 +46,18 @@ type Claim struct {
 	// Terms are the service's promises for the job's open action, if Enqueue recorded the
 	// action without them.
 	Terms *Terms `json:"terms,omitempty"`
+	// Sends says how the requests of a wrapped call relate to the record, if an earlier claim made
+	// that: [SendsRecorded], [SendsSigned], or empty for other headers of its own.
+	Sends string `json:"sends,omitempty"`
 	// Pause is set only in the job [ids.Pauses].
 	Pause *PauseChange `json:"pause,omitempty"`
 }
+
+// The values of Claim.Sends.
+const (
+	SendsRecorded = "recorded" // the recorded headers
+	SendsSigned   = "signed"   // other headers, which a signature may cover
+)
 
 // Lease returns LeaseMS, or its default.
 func (c Claim) Lease() time.Duration { return cmp.Or(millis(c.LeaseMS), DefaultLease) }

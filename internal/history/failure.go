@@ -32,7 +32,7 @@ func FailureWords() []string {
 
 // The log keeps only the text of an error. These match the wording of Go, Windows and httpcall.
 var (
-	timeoutText    = regexp.MustCompile(`i/o timeout|timeout awaiting|timed out|deadline exceeded|no data from the service for|the response took longer than`)
+	timeoutText    = regexp.MustCompile(`i/o timeout|timeout awaiting|timed out|deadline exceeded|no data from the service for|response took longer than`)
 	disconnectText = regexp.MustCompile(`\bEOF\b|connection reset|broken pipe|connection lost|forcibly closed`)
 )
 

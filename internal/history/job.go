@@ -366,7 +366,7 @@ func (j *Job) checkPosition(e *store.Event) (call string, err error) {
 // line.
 func (j *Job) grant(a *Action, r *store.Record) {
 	if j.Claim.Worker != "" && a == j.Open() && a.Status == Requested && j.Blocker() == nil {
-		a.grant(r)
+		a.grant(r, j.Claim)
 	}
 }
 
@@ -435,7 +435,7 @@ func (j *Job) request(r *store.Record, call string) error {
 	j.byID[r.ActionID] = len(j.Actions)
 	j.Actions = append(j.Actions, Action{
 		ID: r.ActionID, Status: Requested, Digest: r.PayloadDigest, Detail: r.Detail, RequestedMS: r.CommitMS, EmittedMS: r.EmittedAtMS,
-		NeedsTerms: enqueued && !req.Wrapped, Terms: req.Terms, Wrapped: req.Wrapped, requestStep: r.Step,
+		NeedsTerms: enqueued && !req.Wrapped, Terms: req.Terms, Wrapped: req.Wrapped, requestAttempt: r.Attempt,
 	})
 	j.indexKeys(r.ActionID, req.Terms.Key)
 	if req.Erased != nil {

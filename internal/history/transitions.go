@@ -13,9 +13,13 @@ import (
 
 // This file defines how each event changes an action.
 
-// grant lets the claim that r belongs to send a request.
-func (a *Action) grant(r *store.Record) {
+// grant lets c, the claim that r belongs to, send a request.
+func (a *Action) grant(r *store.Record, c Claim) {
 	a.Grant = r.Step
+	a.grantSends = c.Sends
+	if r.Attempt == a.requestAttempt {
+		a.grantSends = SendsRecorded
+	}
 	a.FirstSendMS = cmp.Or(a.FirstSendMS, r.CommitMS)
 }
 
@@ -27,7 +31,7 @@ func (a *Action) endGrant(r *store.Record, unsent bool) (isCounted bool) {
 	case a.Grant == 0:
 	case !unsent:
 		a.Sent++
-		a.SentAsRecorded = a.SentAsRecorded || a.Grant == a.requestStep
+		a.sentKinds = with(a.sentKinds, a.grantSends)
 		a.Answer = Answer{}
 		a.LastSendMS = r.CommitMS
 		a.Allowed = false
@@ -84,6 +88,7 @@ func (a *Action) holdOrReject(r *store.Record) error {
 	// After a restore, the events that were lost may have had a grant.
 	if h.Unclaimed || h.Reason == receipt.ReasonRestored {
 		a.Grant = r.Step
+		a.grantSends = cmp.Or(a.grantSends, SendsRecorded)
 		a.FirstSendMS = cmp.Or(a.FirstSendMS, a.RequestedMS)
 	}
 	hadGrant := a.Grant != 0

@@ -25,7 +25,7 @@ func TestThrottled(t *testing.T) {
 	for _, unsent := range []bool{true, false} {
 		a := heldWith("")
 		claim := &store.Record{Step: 9}
-		a.grant(claim)
+		a.grant(claim, Claim{})
 		a.endGrant(claim, unsent)
 		require.Equal(t, unsent, a.Throttled)
 	}

@@ -31,6 +31,7 @@ type Client struct {
 	streams  chan *http.Response
 	pipe     *pipe          // the body of the streamed response, once there is one
 	response *http.Response // the response to the last request, unless it is streamed
+	leave    func()         // called when the SDK closes its stream; may be nil
 	failure  error          // why the last request got none, if the transport has failed
 }
 
@@ -66,7 +67,7 @@ func (c *Client) keep(resp *http.Response) {
 
 // stream gives the SDK a response whose body is still to come, and returns the pipe to write it to.
 func (c *Client) stream(resp *http.Response) *pipe {
-	c.pipe = &pipe{ctx: c.req.Context(), written: make(chan struct{}, 1), read: make(chan struct{}, 1)}
+	c.pipe = &pipe{ctx: c.req.Context(), onDrop: c.leave, written: make(chan struct{}, 1), read: make(chan struct{}, 1)}
 	resp.Header = resp.Header.Clone() // The SDK may modify it while the original is being judged.
 	resp.Body = c.pipe
 	resp.Request = c.req
@@ -83,6 +84,7 @@ func (c *Client) complete(req *http.Request, asIs bool) {
 		_ = c.response.Body.Close()
 		c.response = nil
 	}
+	c.failure = nil
 
 	if asIs {
 		req.Header = c.req.Header.Clone()
@@ -102,6 +104,7 @@ func (c *Client) complete(req *http.Request, asIs bool) {
 		req.URL.RawQuery = strings.TrimPrefix(req.URL.RawQuery+"&"+strings.Join(secrets, "&"), "&")
 	}
 
+	req.URL.ForceQuery = asIs && c.req.URL.ForceQuery
 	req.Close = c.req.Close
 	copyTrailer(req, c.req)
 }
@@ -113,10 +116,10 @@ func (c *Client) complete(req *http.Request, asIs bool) {
 // a header that the first request lacked could choose another account.
 func (c *Client) addHeaders(h http.Header) {
 	recorded := h.Clone()
-	signed := isSigned(c.req.Header)
+	signed := c.IsSigned()
 	for name, values := range c.req.Header {
 		key := http.CanonicalHeaderKey(name)
-		if c.Wrapped && !headers.Secret(key) && !headers.Connection(key) && !isPerRequest(key) {
+		if c.Wrapped && !headers.Secret(key) && !namesSignature(key) && !headers.Connection(key) && !isPerRequest(key) {
 			continue
 		}
 		if recorded[key] == nil || (signed && key != "Content-Type") {
@@ -156,6 +159,7 @@ func isSigned(h http.Header) bool {
 // full, and only for as long as the reader keeps making progress.
 type pipe struct {
 	ctx     context.Context // the context of the SDK's request
+	onDrop  func()          // may be nil
 	written chan struct{}   // wakes the reader
 	read    chan struct{}   // wakes the writer
 
@@ -212,6 +216,9 @@ func (p *pipe) drop(err error) {
 	p.closed = true
 	wake(p.written)
 	wake(p.read)
+	if p.onDrop != nil {
+		p.onDrop()
+	}
 }
 
 func (p *pipe) Read(to []byte) (int, error) {

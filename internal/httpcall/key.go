@@ -25,6 +25,13 @@ func KeyHeader(c receipt.Contract) string {
 	return http.CanonicalHeaderKey(cmp.Or(c.HTTP.KeyHeader, "Idempotency-Key"))
 }
 
+// UsesKey reports whether anything in a contract may depend on a request's idempotency key. Some
+// services refuse a request with a header that they don't know.
+func UsesKey(c receipt.Contract) bool {
+	hasTTL := c.KeyTTL > 0 || slices.ContainsFunc(c.Endpoints, func(e receipt.Endpoint) bool { return e.KeyTTL > 0 })
+	return hasTTL || c.HTTP.KeyHeader != "" || c.HTTP.Key != nil || c.Lookup != nil || c.ParseObject != nil
+}
+
 // KeysIn returns the values of the contract's key header, however h spells its name.
 func KeysIn(c receipt.Contract, h http.Header) (keys []string) {
 	keyHeader := KeyHeader(c)

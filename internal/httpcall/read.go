@@ -2,14 +2,12 @@ package httpcall
 
 import (
 	"bytes"
-	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"maps"
 	"net/http"
-	"sync/atomic"
 	"time"
 
 	"github.com/intentlog/intentlog/internal/httpbody"
@@ -34,6 +32,8 @@ const (
 
 // errEnough stops reading a body when nobody needs the rest.
 var errEnough = errors.New("the rest of the body is not needed")
+
+var errNoLastEvent = errors.New("the stream ended without its last event")
 
 // A responseReader reads one response to its end, as fast as the service sends it.
 //
@@ -75,7 +75,9 @@ func newResponseReader(resp *http.Response, timer *idleTimer, needsBody bool) *r
 // error, the response is incomplete.
 func (r *responseReader) readAll() (receipt.Response, error) {
 	err := r.copyBody()
-	if r.pipe != nil && err != nil {
+	// Only the contract doubts such a stream. A wrapped program judges its end for itself.
+	isOnlyDoubted := r.client.IsWrapped() && (err == errNoLastEvent || errors.Is(err, wire.ErrNoEnd))
+	if r.pipe != nil && err != nil && !isOnlyDoubted {
 		r.pipe.fail(err)
 	}
 
@@ -115,7 +117,7 @@ func (r *responseReader) copyBody() error {
 	case r.finished, errors.Is(err, errEnough):
 		return nil
 	case r.awaitsLastEvent() && (err == nil || endedWithConnection):
-		return errors.New("the stream ended without its last event")
+		return errNoLastEvent
 	case endedWithConnection && !r.mayBeTruncated():
 		return nil
 	}
@@ -221,57 +223,4 @@ func decoded(resp receipt.Response) receipt.Response {
 	}
 	resp.Header.Del("Content-Encoding")
 	return resp
-}
-
-// idleTimer cancels a request if the service sends no data for too long, or if the whole request
-// takes too long.
-type idleTimer struct {
-	limit       atomic.Int64 // a time.Duration
-	idle, total *time.Timer
-	expired     atomic.Pointer[error] // why the request was canceled
-}
-
-// startTimer starts the timer for one request. When a limit is reached, the timer calls cancel.
-func (s *Service) startTimer(forSDK bool, cancel func()) *idleTimer {
-	t := &idleTimer{}
-	t.limit.Store(int64(s.timeout(forSDK)))
-	expire := func(d time.Duration, what, option string) {
-		err := fmt.Errorf("%s %v", what, d)
-		if !s.isOwnClient {
-			err = fmt.Errorf("%w; if it needs longer, raise %s, and with package recovery, check that Options.Lease covers it", err, option)
-		}
-		t.expired.CompareAndSwap(nil, &err)
-		cancel()
-	}
-	t.idle = time.AfterFunc(t.idleLimit(), func() { expire(t.idleLimit(), "no data from the service for", "Target.Timeout") })
-	t.total = time.AfterFunc(s.MaxDuration, func() { expire(s.MaxDuration, "the response took longer than", "Target.MaxDuration") })
-	return t
-}
-
-func (t *idleTimer) idleLimit() time.Duration { return time.Duration(t.limit.Load()) }
-
-// shorten lowers the idle limit, and starts it over. Another goroutine may call it.
-func (t *idleTimer) shorten(limit time.Duration) {
-	if limit < t.idleLimit() {
-		t.limit.Store(int64(limit))
-		t.reset()
-	}
-}
-
-// cause replaces context.Canceled, which the transport reports after a timeout, with an error
-// that names the timeout.
-func (t *idleTimer) cause(err error) error {
-	if why := t.expired.Load(); why != nil && errors.Is(err, context.Canceled) {
-		return *why
-	}
-	return err
-}
-
-func (t *idleTimer) reset()                  { t.idle.Reset(t.idleLimit()) }
-func (t *idleTimer) resetTo(d time.Duration) { t.idle.Reset(d) }
-func (t *idleTimer) suspend()                { t.idle.Stop() }
-
-func (t *idleTimer) stop() {
-	t.idle.Stop()
-	t.total.Stop()
 }

@@ -35,7 +35,9 @@ type Outgoing struct {
 
 	// AsIs makes a wrapped call send its own headers and bytes, which mean the same as the record.
 	AsIs bool
-	// WithoutKey leaves the idempotency key out, as the program has.
+	// IsOnlyEquivalent reports that only Target.Equivalent takes a wrapped call for the record.
+	IsOnlyEquivalent bool
+	// WithoutKey adds no idempotency key, because the record has none.
 	WithoutKey bool
 }
 
@@ -80,14 +82,14 @@ func (s *Service) Prepare(ctx context.Context, out Outgoing) (*Prepared, error) 
 		req.URL = new(*out.Location)
 		req.Host = out.Location.Host
 	}
-	limitCodings(req.Header)
+	if !out.Client.signsCodings() {
+		limitCodings(req.Header)
+	}
 
 	// Replace any key that an SDK has generated, however it spelled the header.
-	if name := KeyHeader(s.Contract); name != "" {
+	if name := KeyHeader(s.Contract); name != "" && !out.WithoutKey {
 		maps.DeleteFunc(req.Header, func(other string, _ []string) bool { return strings.EqualFold(other, name) })
-		if !out.WithoutKey {
-			req.Header.Set(name, out.Request.Key)
-		}
+		req.Header.Set(name, out.Request.Key)
 	}
 
 	if !out.Client.IsWrapped() { // A wrapped call has brought its own.
@@ -147,7 +149,7 @@ func (s *Service) payload(recorded []byte, out Outgoing) ([]byte, error) {
 		return recorded, nil
 	case out.AsIs:
 		return client.body, nil
-	case client.Wrapped && client.IsSigned():
+	case out.IsOnlyEquivalent && client.IsSigned():
 		return nil, errors.New("the call has signed a request that only Target.Equivalent takes for the recorded one, so neither can be sent; " +
 			"make the recorded call again, or cancel the action and use a new ID")
 	}
@@ -156,7 +158,7 @@ func (s *Service) payload(recorded []byte, out Outgoing) ([]byte, error) {
 	switch {
 	case bytes.Equal(rest, recorded):
 		return client.body, nil
-	case s.Auth == nil && isSigned(client.req.Header):
+	case s.Auth == nil && !client.Wrapped && isSigned(client.req.Header):
 		// The SDK's signature doesn't fit the recorded body, so the service would refuse the
 		// request with a status that proves nothing.
 		return nil, errors.New("the SDK signed a different body than the recorded one; set Target.Auth to sign the request")
@@ -188,6 +190,7 @@ func (s *Service) Send(ctx context.Context, p *Prepared, r receipt.Request) (res
 	sending.BeginBy(p.beginBy)
 	if p.client.IsWrapped() {
 		sending.OnlyIf(p.client.onlyIfWanted(p.OnlyIf))
+		sending.IdentifyByBody()
 	} else {
 		sending.OnlyIf(p.OnlyIf)
 	}
@@ -225,9 +228,9 @@ func (s *Service) exchange(sending *wire.Sending, p *Prepared, r receipt.Request
 	timer := s.startTimer(p.client != nil, sending.End)
 	defer timer.stop()
 	if p.client.IsWrapped() {
-		// A late response spares a review, so the request outlives the program's own timeout. But
-		// meanwhile it blocks the next delivery, and one of the program's connections.
-		defer context.AfterFunc(p.client.req.Context(), func() { timer.shorten(s.timeout(false)) })()
+		// A late response spares a review, so the request outlives the program's interest in it. But
+		// meanwhile it blocks the next delivery and a connection, and a model keeps writing.
+		defer p.client.afterLeaving(func() { timer.endWithin(s.timeout(false)) })()
 	}
 
 	resp, err := s.Transport.RoundTrip(sending.Request())
@@ -238,7 +241,9 @@ func (s *Service) exchange(sending *wire.Sending, p *Prepared, r receipt.Request
 			p.client.failure = withoutURL(err)
 		}
 		if unsent {
-			return decide.NotSent(receipt.ReasonUnreachable, withoutURL(err)), nil
+			result := decide.NotSent(receipt.ReasonUnreachable, withoutURL(err))
+			result.IsRetired = wire.IsRetired(err)
+			return result, nil
 		}
 		return lost(withoutURL(err)), nil
 	}
@@ -246,14 +251,14 @@ func (s *Service) exchange(sending *wire.Sending, p *Prepared, r receipt.Request
 	c := s.Contract
 	reader := newResponseReader(resp, timer, c.HTTP.FromService != nil || c.HTTP.ParseResponse != nil || c.ParseObject != nil)
 	if reader.isStream && c.HTTP.StreamEnd == headersSuffice {
-		return s.openStream(r, resp, p.client, sending.End), nil
+		return s.openStream(r, resp, p, sending.End), nil
 	}
 	defer sending.End()
 
 	reader.client = p.client
 	reader.lastEvent = c.HTTP.StreamEnd
 	got, err := reader.readAll()
-	result := s.judge(withAccept(r, p.req), got, err)
+	result := s.judge(withAccept(r, p.req), p, got, err)
 
 	if sending.Times() > 1 && result.Proof != decide.Confirmed && result.Proof != decide.Pending {
 		// The transport may have sent the request twice. A failure of one says nothing about the
@@ -279,12 +284,13 @@ const headersSuffice = "-"
 
 // openStream judges a stream by its headers alone, and leaves the body to the SDK. It calls end
 // when the SDK closes the body or cancels the request.
-func (s *Service) openStream(r receipt.Request, resp *http.Response, client *Client, end func()) *decide.Result {
+func (s *Service) openStream(r receipt.Request, resp *http.Response, p *Prepared, end func()) *decide.Result {
+	client := p.client
 	head := receipt.Response{StatusCode: resp.StatusCode, Header: resp.Header.Clone()}
 	if head.Header.Get("Grpc-Status") == "" && httpbody.IsFramed(head.Header.Get("Content-Type")) {
 		head.Header.Del("Content-Type") // Otherwise Judge would look for the stream's last frame.
 	}
-	result := s.judge(r, head, nil)
+	result := s.judge(r, p, head, nil)
 	if result.Receipt != nil {
 		result.Receipt.BodyOmitted = true
 	}
@@ -305,8 +311,13 @@ func (s *Service) openStream(r receipt.Request, resp *http.Response, client *Cli
 }
 
 // judge returns what a response proves. readErr is not nil if the response is incomplete.
-func (s *Service) judge(r receipt.Request, resp receipt.Response, readErr error) *decide.Result {
-	got, err := s.Contract.Judge(r, resp)
+func (s *Service) judge(r receipt.Request, p *Prepared, resp receipt.Response, readErr error) *decide.Result {
+	c := s.Contract
+	if p.client.IsWrapped() {
+		c.HTTP.KeepHeaders = s.headersToReplay(p.req, resp.Header)
+	}
+
+	got, err := c.Judge(r, resp)
 	if readErr != nil && !errors.Is(err, receipt.ErrUnprocessed) {
 		// An incomplete response proves nothing, except through a status such as 429.
 		return lost(fmt.Errorf("status %d: %w", resp.StatusCode, readErr))
@@ -314,11 +325,10 @@ func (s *Service) judge(r receipt.Request, resp receipt.Response, readErr error)
 
 	// Judge has already applied ParseObject to a success. For a rejection, OfSend still needs it to
 	// distinguish a failed object from a refused request.
-	judged := s.Contract
 	if err == nil {
-		judged.ParseObject = nil
+		c.ParseObject = nil
 	}
-	result := decide.OfSend(judged, r, got, err)
+	result := decide.OfSend(c, r, got, err)
 	if kept := result.Receipt; kept != nil && (kept.BodyOmitted || int64(len(kept.Body)) > s.MaxResponse) {
 		kept.Body = nil
 		kept.BodyOmitted = true

@@ -57,8 +57,64 @@ func namesAccount(header string) bool {
 func (c *Client) IsWrapped() bool { return c != nil && c.Wrapped }
 
 // IsSigned reports whether the program's request appears to have a signature, which wouldn't fit
-// other headers or bytes.
-func (c *Client) IsSigned() bool { return isSigned(c.req.Header) }
+// other headers or bytes. A wrapped call has no Auth to sign it again, so more names count for it.
+func (c *Client) IsSigned() bool {
+	if c.Wrapped {
+		for name := range c.req.Header {
+			if namesSignature(name) {
+				return true
+			}
+		}
+		if scheme, _, ok := strings.Cut(c.req.Header.Get("Authorization"), " "); ok && namesSignature(scheme) {
+			return true
+		}
+	}
+	return isSigned(c.req.Header)
+}
+
+func namesSignature(name string) bool {
+	name = strings.ToLower(name)
+	return strings.Contains(name, "signature") || strings.Contains(name, "hmac")
+}
+
+// signsCodings reports whether a wrapped call has a signature that names Accept-Encoding, which the
+// service would refuse if that header were changed. c may be nil.
+func (c *Client) signsCodings() bool {
+	if !c.IsWrapped() || c.req.Header.Get("Accept-Encoding") == "" {
+		return false
+	}
+	h := c.req.Header
+	return strings.Contains(strings.ToLower(h.Get("Authorization")+h.Get("Signature")+h.Get("Signature-Input")), "accept-encoding")
+}
+
+// afterLeaving calls fn in its own goroutine if the program's context ends, or if it closes its
+// stream. stop prevents that.
+func (c *Client) afterLeaving(fn func()) (stop func()) {
+	ctx, leave := context.WithCancel(c.req.Context())
+	c.leave = leave
+	unregister := context.AfterFunc(ctx, fn)
+	return func() {
+		unregister()
+		leave()
+	}
+}
+
+// headersToReplay returns the contract's HTTP.KeepHeaders for a response to a wrapped call. Its
+// program was written without a contract in mind, and may read its result from any header.
+func (s *Service) headersToReplay(sent *http.Request, got http.Header) []string {
+	tokens := slices.DeleteFunc(s.tokensOf(sent), func(token string) bool { return len(token) < minNamedSecret })
+	quotesToken := func(value string) bool {
+		return slices.ContainsFunc(tokens, func(token string) bool { return strings.Contains(value, token) })
+	}
+
+	names := slices.Clip(s.Contract.HTTP.KeepHeaders)
+	for name, values := range got {
+		if headers.IsLasting(name, got) && !slices.ContainsFunc(values, quotesToken) {
+			names = append(names, name)
+		}
+	}
+	return names
+}
 
 // HasKey reports whether the program's request has an idempotency key of its own.
 func (c *Client) HasKey(contract receipt.Contract) bool { return KeysIn(contract, c.req.Header) != nil }

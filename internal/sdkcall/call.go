@@ -2,8 +2,9 @@
 // SDK makes before the request is sent. One request is the action, which is recorded. Requests that
 // have no effect are forwarded, and all others are refused.
 //
-// The classification relies only on what the caller and the contract have declared, and on two
-// standards: safe methods (RFC 9110) and token requests (RFC 6749). It never depends on a response.
+// The classification relies on what the caller and the contract have declared, and on two standards:
+// safe methods (RFC 9110) and token requests (RFC 6749). Wrap has no pattern to go by, so it also
+// recognizes other logins, in login.go. Nothing depends on a response.
 //
 // transport.go classifies requests, call.go performs the action, and replay.go builds a response
 // from the log when the action is already recorded. For Wrap, wrap.go, id.go and answer.go do the

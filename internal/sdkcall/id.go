@@ -12,7 +12,6 @@ import (
 	"github.com/intentlog/intentlog/internal/decide"
 	"github.com/intentlog/intentlog/internal/engine"
 	"github.com/intentlog/intentlog/internal/history"
-	"github.com/intentlog/intentlog/internal/httpbody"
 	"github.com/intentlog/intentlog/internal/httpcall"
 	"github.com/intentlog/intentlog/internal/ids"
 )
@@ -82,23 +81,13 @@ func (w *Wrapper) perform(req *http.Request, id *actionID, s *httpcall.Service) 
 	want := engine.Request{Name: actionName, Request: s.SaveWrapped(req, body, path), Client: client, Invalid: invalid}
 	want.Target = w.Targets[s]
 	if invalid == nil {
-		want.Invalid = refuseLogin(req.Header, want.Payload)
+		want.Invalid = refusePassword(req.Header, want.Payload)
 	}
 	return await(req, client, id.lock, w.Go, func() (*http.Response, error) { return w.try(req, id, s, want) })
 }
 
-// refuseLogin returns an error for a body that would put a password into the log.
-func refuseLogin(header http.Header, payload []byte) error {
-	field := httpbody.PasswordField(header, payload)
-	if field == "" {
-		return nil
-	}
-	return fmt.Errorf("%w: the body's field %.80q suggests a login or a password, which can't be recorded; if the request is a login, list it in the contract's HTTP.NoEffect, "+
-		"and otherwise list the field in HTTP.SecretFields, or if it is nested, make the request without an ID", intent.ErrInvalid, field)
-}
-
-// try passes one write to the engine, and returns what the program should see. The caller holds the
-// ID's lock.
+// try passes one write to the engine, and returns what the program should see, unless it already has
+// a stream. The caller holds the ID's lock.
 func (w *Wrapper) try(req *http.Request, id *actionID, s *httpcall.Service, want engine.Request) (*http.Response, error) {
 	want.IsSDKRetry = id.attempts.responded
 	want.WasRecorded = id.attempts.recorded
@@ -109,8 +98,14 @@ func (w *Wrapper) try(req *http.Request, id *actionID, s *httpcall.Service, want
 	id.attempts.recorded = id.attempts.recorded || (out.Status != history.Unrequested && out.Waiting == "")
 	id.attempts.responded = id.attempts.responded || own != nil
 
-	resp, err := answer(req, s, want.Client, out, err)
 	isWanted := req.Context().Err() == nil
+	if want.Client.HasStream() {
+		// The program has had the service's response. If that broke off, so has its stream.
+		id.attempts.succeeded = isSuccess(out) && isWanted && out.IsOwnResponse
+		return nil, nil
+	}
+
+	resp, err := answer(req, s, want.Client, out, err)
 	if own != nil && (resp != own || !isWanted) {
 		_ = own.Body.Close()
 	}
@@ -118,7 +113,7 @@ func (w *Wrapper) try(req *http.Request, id *actionID, s *httpcall.Service, want
 		return nil, err
 	}
 
-	id.attempts.succeeded = isSuccess(out) && isWanted && (out.IsOwnResponse || !want.Client.HasStream())
+	id.attempts.succeeded = isSuccess(out) && isWanted
 	resp.Header.Set(OutcomeHeader, out.Status.String())
 	return resp, nil
 }

@@ -128,7 +128,7 @@ func (t *Transport) route(req *http.Request) (*http.Response, error) {
 // forward sends a request that isn't recorded, with send unless the program has its own transport.
 func (t *Transport) forward(req *http.Request, send func(*http.Request) (*http.Response, error)) (*http.Response, error) {
 	if t.wrapper != nil {
-		return t.wrapper.next().RoundTrip(req)
+		return t.wrapper.next.RoundTrip(req)
 	}
 	return send(req)
 }

@@ -30,21 +30,27 @@ type Wrapper struct {
 	Go func(context.Context, func())
 	// Unprotected is called for a write to a target that has no ID.
 	Unprotected func(ctx context.Context, target string)
+	// GuessedLogin is called for a write under an ID that is forwarded because of the last segment
+	// of its path.
+	GuessedLogin func(ctx context.Context, host, segment string)
 
-	client Transport // for the requests of a Call
-	warned sync.Map  // the services that Unprotected was called for
+	next   http.RoundTripper // Next, or else a [fallback]
+	client Transport         // for the requests of a Call
+	warned sync.Map          // the services that Unprotected was called for
 }
 
 // Init must be called once the fields are set.
 func (w *Wrapper) Init() *Wrapper {
 	w.client = Transport{Services: slices.Collect(maps.Keys(w.Targets)), wrapper: w}
+	w.next = w.Next
+	if w.Next == nil {
+		w.next = &fallback{wrapper: w, original: http.DefaultTransport}
+	}
 	return w
 }
 
-func (w *Wrapper) next() http.RoundTripper { return cmp.Or(w.Next, http.DefaultTransport) }
-
 // CloseIdleConnections lets the method of [http.Client] reach the wrapped transport.
-func (w *Wrapper) CloseIdleConnections() { (&http.Client{Transport: w.Next}).CloseIdleConnections() }
+func (w *Wrapper) CloseIdleConnections() { (&http.Client{Transport: w.next}).CloseIdleConnections() }
 
 // RoundTrip implements [http.RoundTripper].
 func (w *Wrapper) RoundTrip(req *http.Request) (*http.Response, error) {
@@ -52,17 +58,17 @@ func (w *Wrapper) RoundTrip(req *http.Request) (*http.Response, error) {
 	id, _ := ctx.Value(idKey{}).(*actionID)
 	switch {
 	case httpcall.Sending(ctx):
-		return w.next().RoundTrip(req)
+		return w.next.RoundTrip(req)
 	case id == nil && ctx.Value(callKey{}) != nil:
 		return w.client.RoundTrip(req)
 	case isSafe(cmp.Or(req.Method, http.MethodGet)):
-		return w.next().RoundTrip(req)
+		return w.next.RoundTrip(req)
 	}
 
 	owners := w.client.ownersOf(req.URL, nil)
 	if id == nil {
 		w.noteUnprotected(req, owners)
-		return w.next().RoundTrip(req)
+		return w.next.RoundTrip(req)
 	}
 
 	req = req.WithContext(ctx) // A RoundTripper must not modify its request, and peekForm does.
@@ -70,8 +76,12 @@ func (w *Wrapper) RoundTrip(req *http.Request) (*http.Response, error) {
 	switch {
 	case err != nil:
 		return nil, err
-	case r.isTokenRequest() || r.hasNoEffectAtAll(owners):
-		return w.next().RoundTrip(req)
+	case r.isKnownLogin() || r.hasNoEffectAtAll(owners):
+		return w.next.RoundTrip(req)
+	}
+	if segment := r.guessLogin(owners); segment != "" {
+		w.GuessedLogin(ctx, req.URL.Host, segment)
+		return w.next.RoundTrip(req)
 	}
 
 	if err := cmp.Or(id.invalid, w.checkOwners(req, owners, id)); err != nil {
@@ -93,7 +103,7 @@ func (w *Wrapper) noteUnprotected(req *http.Request, owners []*httpcall.Service)
 	if httpbody.IsForm(req.Header.Get("Content-Type")) {
 		r.form = copyOfForm(req)
 	}
-	if !r.isTokenRequest() && !r.hasNoEffectAtAll(owners) {
+	if !r.isKnownLogin() && !r.hasNoEffectAtAll(owners) {
 		for _, s := range owners {
 			w.warned.Store(s, true)
 			w.Unprotected(req.Context(), w.Targets[s])
@@ -128,7 +138,8 @@ func (w *Wrapper) checkOwners(req *http.Request, owners []*httpcall.Service, id 
 	}
 
 	// The path may be a secret, as in a webhook's URL.
-	problem := "is under the Base of no target; add one to Options.Targets, or make the request without the ID"
+	problem := "is under the Base of no target; add one to Options.Targets, or make the request without the ID; " +
+		"if it is a login that has inherited the ID, its target's contract must list it in HTTP.NoEffect, or its token is recorded in place of your write"
 	if len(owners) > 1 {
 		var names []string
 		for _, s := range owners {

@@ -22,6 +22,7 @@ type identity struct {
 	keyHeader, key string                 // empty if it has no key
 	body           interface{ Len() int } // reports how much of the body is unread
 	bodySize       int                    // zero if there is no body, or if an unread one proves nothing
+	byBody         bool                   // see [Sending.IdentifyByBody]
 
 	wrote    marks         // of the transport's current request
 	complete chan struct{} // closed when all of that request is written
@@ -56,6 +57,10 @@ func (s *Sending) Identify(keyHeader string, body interface{ Len() int }) {
 		s.identity.bodySize = body.Len()
 	}
 }
+
+// IdentifyByBody lets a request that has a body pass for another one, if ours has none. On HTTP/1,
+// nothing else tells a token request from a DELETE without a key.
+func (s *Sending) IdentifyByBody() { s.identity.byBody = true }
 
 // KeyReplaced reports whether the transport has written the request without its idempotency key, or
 // with a second one. The same key under another header name doesn't count.
@@ -144,7 +149,7 @@ func (id *identity) isOtherRequest() bool {
 // seemsOtherRequest reports whether the request that was written last lacks our key or has another
 // path, and has nothing else in common with ours either.
 func (id *identity) seemsOtherRequest() bool {
-	differs := id.keyHeader != "" || id.wrote.otherPath
+	differs := id.keyHeader != "" || id.wrote.otherPath || (id.byBody && id.length == "" && id.wrote.body)
 	resembles := id.wrote.key || id.wrote.otherKey || id.wrote.length || id.wrote.path
 	return id.isComplete() && differs && !resembles
 }

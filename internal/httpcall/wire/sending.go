@@ -19,8 +19,8 @@ var ErrResend = errors.New("the transport was stopped from sending a second requ
 var ErrLate = errors.New("the request expired before it had a connection")
 
 // A Sending watches one request from [Begin] to [Sending.End]. Call [Sending.Identify],
-// [Sending.HideKeys], [Sending.BeginBy], [Sending.OnlyIf] and [Sending.ExpectNoDumps], if at all,
-// before the transport gets the request.
+// [Sending.IdentifyByBody], [Sending.HideKeys], [Sending.BeginBy], [Sending.OnlyIf] and
+// [Sending.ExpectNoDumps], if at all, before the transport gets the request.
 //
 // For each attempt to send a request, net/http calls these trace hooks, in this order:
 //

@@ -31,6 +31,12 @@ func isAboveGoAway(err error) bool {
 	})
 }
 
+// IsRetired reports whether the error of an unsent request comes from a graceful GOAWAY, with which
+// a healthy server ends a connection after some number of requests.
+func IsRetired(err error) bool {
+	return gotNoStream(err) || hasText(err, func(text string) bool { return text == goAwayGraceful || text == goAwayWithBody })
+}
+
 // gotNoStream reports whether err is how net/http gives up if a connection is retired just before
 // it opens the request's stream. That attempt has ended by then, and has closed the body, which
 // keeps net/http from using a new connection. The error only says that the body is gone, so it

@@ -2,14 +2,12 @@ package adopting
 
 import (
 	"context"
-	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -84,7 +82,7 @@ func TestWrapRefusesAtFirstCall(t *testing.T) {
 		header     []string
 		wayOut     *receipt.Contract // nil if no contract accepts the request
 	}{
-		"login":         {path: "/login", body: `{"password":"x"}`, wayOut: withHTTP(receipt.HTTP{NoEffect: []string{"POST /login"}})},
+		"login":         {path: "/enter", body: `{"password":"x"}`, wayOut: withHTTP(receipt.HTTP{NoEffect: []string{"POST /enter"}})},
 		"secret":        {path: "/users", body: `{"password":"x"}`, wayOut: withHTTP(receipt.HTTP{SecretFields: []string{"password"}})},
 		"nested secret": {contract: *withHTTP(receipt.HTTP{SecretFields: []string{"secret"}}), path: "/hooks", body: `{"config":{"secret":"x"}}`},
 		"key with space": {
@@ -136,19 +134,6 @@ func TestWrapCompares(t *testing.T) {
 	require.Len(t, c.requests(), 1)
 }
 
-func TestWrapAddsKey(t *testing.T) {
-	keyOf := func(contract receipt.Contract, body string) string {
-		c := newWrappedClient(t, contract, http.StatusOK)
-		require.NoError(t, c.post("order-1/ticket", "/tickets", body))
-		return c.requests()[0].Get("Idempotency-Key")
-	}
-
-	require.Equal(t, "order-1/ticket/call", keyOf(receipt.Contract{}, `{}`))
-	require.Empty(t, keyOf(receipt.Contract{HTTP: receipt.HTTP{KeyHeader: "-"}}, `{}`))
-	require.Empty(t, keyOf(receipt.Contract{}, ""))
-	require.Equal(t, "order-1/ticket/call", keyOf(receipt.Contract{KeyTTL: time.Hour}, ""))
-}
-
 func TestWrapReplaysRejection(t *testing.T) {
 	for _, final := range [][]int{nil, {422}} {
 		c := newWrappedClient(t, receipt.Contract{HTTP: receipt.HTTP{FinalStatuses: final}}, http.StatusUnprocessableEntity)
@@ -187,16 +172,4 @@ func (r resender) RoundTrip(req *http.Request) (*http.Response, error) {
 		return nil, err
 	}
 	return r.next.RoundTrip(again)
-}
-
-func TestWrapWithOpenBreaker(t *testing.T) {
-	c := newWrappedClient(t, receipt.Contract{}, http.StatusServiceUnavailable)
-	var err error
-	for n := 1; err == nil && n < 50; n++ {
-		err = c.post(fmt.Sprint("order-", n), "/tickets", `{}`)
-	}
-
-	var held *intentlog.HeldError
-	require.ErrorAs(t, err, &held)
-	require.False(t, held.MayHaveArrived)
 }

@@ -256,6 +256,9 @@ func scenario(t *testing.T) []*job {
 		empty("keep-wrapped-crashed").claim(billingClaim).request("call", wrapped),
 		empty("keep-wrapped-throttled").claim(billingClaim).request("call", wrapped).
 			held(history.Hold{Reason: receipt.ReasonAwaitingCall, Unsent: true, WaitMS: 1000, ResponseDoc: slowDown.ResponseDoc}),
+		empty("keep-wrapped-signed").claim(billingClaim).request("call", wrapped).
+			claim(history.Claim{Worker: billingClaim.Worker, Sends: history.SendsRecorded}).
+			claim(history.Claim{Worker: billingClaim.Worker, Sends: history.SendsSigned}),
 		sent("keep-crashed-without-key", none),
 		sent("keep-key-expired", history.Terms{KeyTTL: 24 * time.Hour, Replays: true}),
 		empty("keep-expired").claim(history.Claim{}).request("charge", expiring),

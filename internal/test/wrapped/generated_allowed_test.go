@@ -61,9 +61,6 @@ var genAllowed = []genAllowance{
 	{"a declared length", genSent, "is sent with a `Content-Length`", func(d genDifference) bool {
 		return genIn(d.part, "length", "header Content-Length") && d.before.requests[0]["length"] == "-1" && genIsLength(d.got, d.body.text)
 	}},
-	{"an empty query", genSent, "a `?` without a query", func(d genDifference) bool {
-		return d.part == "URI" && d.want == d.got+"?"
-	}},
 	{"fewer encodings", genSent, "`Accept-Encoding` loses", func(d genDifference) bool {
 		return d.part == "header Accept-Encoding" && d.want == "br, gzip\n" && d.got == "gzip,identity\n"
 	}},

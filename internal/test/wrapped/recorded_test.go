@@ -137,17 +137,48 @@ func TestWrappedTransportBelowTheWorker(t *testing.T) {
 			http.DefaultTransport = w.worker.Wrap(http.DefaultTransport)
 			w.client.Transport = nil
 		},
+		"nil, as the default": func(w *world) {
+			http.DefaultTransport = w.worker.Wrap(nil)
+			w.client.Transport = nil
+		},
+		"nil, inside the default": func(w *world) {
+			http.DefaultTransport = tagging{"outer", w.worker.Wrap(nil)}
+			w.client.Transport = nil
+		},
+		"nil, twice": func(w *world) {
+			http.DefaultTransport = w.worker.Wrap(nil)
+			http.DefaultTransport = w.worker.Wrap(nil)
+			w.client.Transport = nil
+		},
 	} {
 		w := run(t, intentlog.Target{}, true, func(w *world) {
 			wrap(w)
 			w.deliver()
 			w.deliver()
+			w.client.CloseIdleConnections()
 			_, err := w.worker.Do(w.id(), "order-2", "ticket", intent.POST("desk", "/tickets", []byte(ticket)))
 			require.NoError(w, err, name)
 		})
 		require.Equal(t, []string{first, first}, w.seen, name)
 		require.Len(t, w.events(), 6, name)
 		require.Empty(t, w.warnings, name)
+	}
+}
+
+func TestMockThatIsInstalledLater(t *testing.T) {
+	for _, isDefault := range []bool{false, true} {
+		w := run(t, intentlog.Target{}, true, func(w *world) {
+			w.client.Transport = w.worker.Wrap(nil)
+			if isDefault {
+				http.DefaultTransport = w.client.Transport
+			}
+			http.DefaultTransport = tagging{"mock", http.DefaultTransport} // It passes everything on.
+			w.deliver()
+			w.do(w.id(), http.MethodGet, deskURL+"/search", "")
+		})
+		require.Equal(t, []string{first, first}, w.seen)
+		require.Equal(t, []string{"mock"}, w.sent("Via"))
+		require.Equal(t, "mock", w.reads[0].header.Get("Via"))
 	}
 }
 
@@ -216,16 +247,16 @@ func TestMismatch(t *testing.T) {
 	}
 }
 
-func TestLoginIsRefused(t *testing.T) {
+func TestPasswordIsRefused(t *testing.T) {
 	plain, wrapped := compare(t, intentlog.Target{}, func(w *world) {
 		ctx := w.id()
-		w.post(ctx, deskURL+"/login", `{"user":{"name":"ada","PassWord":"hunter2"}}`)
+		w.post(ctx, deskURL+"/signup", `{"user":{"name":"ada","PassWord":"hunter2"}}`)
 		w.post(ctx, deskURL+"/tickets", `{"session_key":"s","author":"ada","secret":true,"password":""}`)
 	})
 	require.Len(t, plain.tickets, 2)
 	require.Equal(t, []string{"error", first}, wrapped.seen)
 	require.ErrorIs(t, wrapped.lastErr(), intentlog.ErrNoEffect)
-	for _, advice := range []string{`"PassWord"`, "HTTP.NoEffect", "HTTP.SecretFields"} {
+	for _, advice := range []string{`"PassWord"`, "HTTP.NoEffect", "HTTP.SecretFields", "the same in every delivery"} {
 		require.ErrorContains(t, wrapped.lastErr(), advice)
 	}
 	require.NotContains(t, strings.Join(wrapped.events(), "")+wrapped.lastErr().Error(), "hunter2")

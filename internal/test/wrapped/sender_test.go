@@ -263,33 +263,6 @@ func TestReplayOfOwnKey(t *testing.T) {
 	require.Equal(t, receipt.ReasonConflict, heldFor(wrapped.lastErr()), "the library's own key can't have been sent before")
 }
 
-func TestWhichHeadersAndBytes(t *testing.T) {
-	const reordered = `{"tags":["a","b"], "subject":"late"}`
-	for name, row := range map[string]struct {
-		fault     reaction
-		signature string
-		isOwn     bool
-	}{
-		"nothing has arrived": {respond(429, ""), "", true},
-		"signed":              {loseResponse, "abc", true},
-		"may have arrived":    {loseResponse, "", false},
-	} {
-		t.Run(name, func(t *testing.T) {
-			plain, wrapped := compare(t, intentlog.Target{Contract: withKeys}, func(w *world) {
-				w.next(row.fault)
-				w.post(w.id(), deskURL+"/tickets", ticket, "Idempotency-Key", "k", "X-Timestamp", "1", "X-Old", "1", "X-Signature", row.signature)
-				w.post(w.id(), deskURL+"/tickets", reordered, "Idempotency-Key", "k", "X-Timestamp", "2", "X-New", "2", "X-Signature", row.signature)
-			})
-			want := plain.writes
-			if !row.isOwn {
-				want[1] = want[0]
-			}
-			require.Equal(t, want, wrapped.writes)
-			require.Len(t, wrapped.tickets, 1)
-		})
-	}
-}
-
 func TestEquivalentSendsTheRecord(t *testing.T) {
 	target := intentlog.Target{Equivalent: func(_, _ intent.Intent) bool { return true }}
 	w := run(t, target, true, func(w *world) {

@@ -17,6 +17,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/intentlog/intentlog"
+	"github.com/intentlog/intentlog/internal/decide"
+	"github.com/intentlog/intentlog/internal/history"
 	_ "github.com/intentlog/intentlog/internal/test/lazygc"
 	"github.com/intentlog/intentlog/internal/test/pipenet"
 	_ "github.com/intentlog/intentlog/internal/test/quiet"
@@ -186,7 +188,7 @@ func run(t *testing.T, target intentlog.Target, isWrapped bool, program func(*wo
 			w.opts = worker.Options{Targets: intentlog.Targets{"desk": target}, OnHold: w.onHold, Logger: slog.New(slog.NewTextHandler(w, &slog.HandlerOptions{Level: slog.LevelWarn}))}
 			w.worker = w.open(w.opts)
 			w.client.Transport = w.worker.Wrap(w.transport)
-			go func() { _ = w.worker.Run(t.Context()) }()
+			go func(opened *worker.Worker) { _ = opened.Run(t.Context()) }(w.worker)
 			synctest.Wait()
 		}
 		program(w)
@@ -199,6 +201,18 @@ func (w *world) open(opts worker.Options) *worker.Worker {
 	require.NoError(w, err)
 	w.Cleanup(func() { _ = opened.Close() })
 	return opened
+}
+
+// release replaces the program's worker with one that has another target.
+func (w *world) release(target intentlog.Target) {
+	require.NoError(w, w.worker.Close())
+
+	target.Base = deskURL
+	w.opts.Targets = intentlog.Targets{"desk": target}
+	opened := w.open(w.opts)
+	go func() { _ = opened.Run(w.Context()) }()
+	w.worker = opened
+	w.client.Transport = opened.Wrap(w.transport)
 }
 
 func (w *world) Write(line []byte) (int, error) {
@@ -270,10 +284,37 @@ func (w *world) do(ctx context.Context, method, url, body string, header ...stri
 	return result
 }
 
+// newPost returns a write of the ticket, for a test that needs the response itself.
+func (w *world) newPost(ctx context.Context, path string) *http.Request {
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, deskURL+path, strings.NewReader(ticket))
+	require.NoError(w, err)
+	req.Header.Set("Content-Type", "application/json")
+	return req
+}
+
+// order returns the context of a delivery of another order.
+func (w *world) order(n int) context.Context {
+	return worker.WithID(w.Context(), fmt.Sprint("order-", n))
+}
+
+// reviews counts the jobs that are held for an operator.
+func (w *world) reviews() (n int) {
+	require.NoError(w, w.log.Scan(context.Background(), true, func(h store.History) error {
+		state, err := history.Read(&h)
+		if a := state.Open(); a != nil && a.Status == history.Held && !decide.AutoResolves(a.Hold.Reason, a.Hold.Manual) {
+			n++
+		}
+		return err
+	}))
+	return n
+}
+
 func (w *world) lastErr() error { return w.errs[len(w.errs)-1] }
 
 // hold returns the hold of the order's action.
-func (w *world) hold() *intentlog.HeldError {
+func (w *world) hold() *intentlog.HeldError { return w.holdOf(job) }
+
+func (w *world) holdOf(job string) *intentlog.HeldError {
 	_, err := w.worker.Receipt(w.Context(), job, "call")
 	held, ok := errors.AsType[*intentlog.HeldError](err)
 	require.True(w, ok, "%v", err)
