@@ -41,7 +41,8 @@ func (b genBody) isStream() bool { return strings.Contains(b.name, "stream") }
 
 func (c *genCase) String() string {
 	short := *c
-	short.body.text, short.reply.text = "", ""
+	short.body.text = ""
+	short.reply.text = ""
 	return fmt.Sprintf("%+v", short)
 }
 
@@ -80,19 +81,45 @@ var genQueries = genChoices[string]{
 // The names are sent as they are spelled here.
 var genHeaders = genChoices[[]string]{
 	common: [][]string{
-		{"Authorization", "Bearer program"}, {"Cookie", "a=1; b=2"}, {"X-Api-Key", "k"}, {"X-Signature", "s"},
-		{"X-Tag", "b", "a", "b"}, {"x-lower", "1"}, {"SOAPAction", `"urn:a"`}, {"X_Under.Score", "1"},
-		{"X-Empty", ""}, {"X-Padded", " a\t"}, {"X-Name", "café"}, {"X-Tenant-Id", "7"},
-		{"Accept", "application/json", "*/*"}, {"User-Agent", "sdk/1"}, {"User-Agent", ""},
-		{"Accept-Encoding", "gzip"}, {"Accept-Encoding", "identity"}, {"Accept-Encoding", "br, gzip"},
-		{"Idempotency-Key", "own"}, {"idempotency-key", "own"}, {"X-Idempotency-Key", "own"},
-		{"Expect", "100-continue"}, {"Connection", "close"}, {"Te", "trailers"}, {"If-Match", `"v1"`},
-		{"Traceparent", "00-1-2-01"}, {"Date", "Sat, 01 Jan 2000 00:00:00 GMT"}, {"Range", "bytes=0-"},
+		{"Authorization", "Bearer program"},
+		{"Cookie", "a=1; b=2"},
+		{"X-Api-Key", "k"},
+		{"X-Signature", "s"},
+		{"X-Tag", "b", "a", "b"},
+		{"x-lower", "1"},
+		{"SOAPAction", `"urn:a"`},
+		{"X_Under.Score", "1"},
+		{"X-Empty", ""},
+		{"X-Padded", " a\t"},
+		{"X-Name", "café"},
+		{"X-Tenant-Id", "7"},
+		{"Accept", "application/json", "*/*"},
+		{"User-Agent", "sdk/1"},
+		{"User-Agent", ""},
+		{"Accept-Encoding", "gzip"},
+		{"Accept-Encoding", "identity"},
+		{"Accept-Encoding", "br, gzip"},
+		{"Idempotency-Key", "own"},
+		{"idempotency-key", "own"},
+		{"X-Idempotency-Key", "own"},
+		{"Expect", "100-continue"},
+		{"Connection", "close"},
+		{"Te", "trailers"},
+		{"If-Match", `"v1"`},
+		{"Traceparent", "00-1-2-01"},
+		{"Date", "Sat, 01 Jan 2000 00:00:00 GMT"},
+		{"Range", "bytes=0-"},
 	},
 	rare: [][]string{
-		{"Idempotency-Key", "a b"}, {"Idempotency-Key", ""}, {"Idempotency-Key", "a", "b"},
-		{"Idempotency-Key", `"quoted"`}, {"X-Tab", "a\tb"}, {"X-Latin", "caf\xe9"}, {"X-Odd!", "1"},
-		{"Intentlog-Note", "1"}, {"X-Long", strings.Repeat("a", 65<<10)},
+		{"Idempotency-Key", "a b"},
+		{"Idempotency-Key", ""},
+		{"Idempotency-Key", "a", "b"},
+		{"Idempotency-Key", `"quoted"`},
+		{"X-Tab", "a\tb"},
+		{"X-Latin", "caf\xe9"},
+		{"X-Odd!", "1"},
+		{"Intentlog-Note", "1"},
+		{"X-Long", strings.Repeat("a", 65<<10)},
 	},
 }
 
@@ -114,8 +141,10 @@ var genBodies = genChoices[genBody]{
 		{"loose JSON", genJSON + "; charset=utf-8", "{ \"b\": 1.0,\n\"a\": \"\\u00e9\", \"a\": 2 }\n"},
 		{"invalid JSON", genJSON, `{"a":`},
 		{"form", genForm, "b=2&a=%7e+x&a=&token=t"},
-		{"multipart", "multipart/form-data; boundary=B",
-			"--B\r\nContent-Disposition: form-data; name=\"f\"; filename=\"a\"\r\n\r\n\x00\xff\r\n--B--\r\n"},
+		{
+			"multipart", "multipart/form-data; boundary=B",
+			"--B\r\nContent-Disposition: form-data; name=\"f\"; filename=\"a\"\r\n\r\n\x00\xff\r\n--B--\r\n",
+		},
 		{"binary", genBinary, "\x00\xff\xfe\r\n"},
 		{"untyped", "", "text"},
 	},
@@ -138,20 +167,43 @@ var genStatuses = genChoices[int]{
 
 var genReplyHeaders = genChoices[[]string]{
 	common: [][]string{
-		{"OData-EntityId", "http://desk.example/Items(1)"}, {"X-Message-Id", "m1"}, {"X-Request-Id", "r1"},
-		{"Location", "/tickets/1"}, {"Operation-Location", "/operations/1?api-version=2"}, {"Etag", `W/"v2"`},
-		{"Link", "</a>; rel=next", "</b>; rel=last"}, {"X-Tag", "b", "a", "b"}, {"x-lower", "1"},
-		{"X-Empty", ""}, {"X-Name", "café"}, {"Upload-Offset", "70"}, {"X-Amz-Version-Id", "v1"},
-		{"Content-Disposition", `attachment; filename="a b.txt"`}, {"Retry-After", "1"},
-		{"Last-Modified", "Fri, 31 Dec 1999 00:00:00 GMT"}, {"Expires", "Sun, 02 Jan 2000 00:00:00 GMT"},
-		{"X-RateLimit-Remaining", "9"}, {"RateLimit", "r=9"}, {"X-Rate-Limit-Reset", "9"},
-		{"Set-Cookie", "a=1", "b=2"}, {"X-Auth-Token", "t"}, {"X-Csrf-Token", "c"}, {"Replay-Nonce", "n"},
-		{"Content-Md5", "AAAA"}, {"X-Amz-Checksum-Crc32", "AAAA"}, {"Keep-Alive", "timeout=5"},
-		{"Content-Security-Policy", "default-src 'none'"}, {"Access-Control-Allow-Origin", "*"},
+		{"OData-EntityId", "http://desk.example/Items(1)"},
+		{"X-Message-Id", "m1"},
+		{"X-Request-Id", "r1"},
+		{"Location", "/tickets/1"},
+		{"Operation-Location", "/operations/1?api-version=2"},
+		{"Etag", `W/"v2"`},
+		{"Link", "</a>; rel=next", "</b>; rel=last"},
+		{"X-Tag", "b", "a", "b"},
+		{"x-lower", "1"},
+		{"X-Empty", ""},
+		{"X-Name", "café"},
+		{"Upload-Offset", "70"},
+		{"X-Amz-Version-Id", "v1"},
+		{"Content-Disposition", `attachment; filename="a b.txt"`},
+		{"Retry-After", "1"},
+		{"Last-Modified", "Fri, 31 Dec 1999 00:00:00 GMT"},
+		{"Expires", "Sun, 02 Jan 2000 00:00:00 GMT"},
+		{"X-RateLimit-Remaining", "9"},
+		{"RateLimit", "r=9"},
+		{"X-Rate-Limit-Reset", "9"},
+		{"Set-Cookie", "a=1", "b=2"},
+		{"X-Auth-Token", "t"},
+		{"X-Csrf-Token", "c"},
+		{"Replay-Nonce", "n"},
+		{"Content-Md5", "AAAA"},
+		{"X-Amz-Checksum-Crc32", "AAAA"},
+		{"Keep-Alive", "timeout=5"},
+		{"Content-Security-Policy", "default-src 'none'"},
+		{"Access-Control-Allow-Origin", "*"},
 	},
 	rare: [][]string{
-		{"X-Tab", "a\tb"}, {"X-Latin", "caf\xe9"}, {"X-Odd!", "1"}, {"X-Long", strings.Repeat("a", 65<<10)},
-		{"Location", "/uploads/1?sig=s"}, {"Www-Authenticate", `Bearer realm="desk"`},
+		{"X-Tab", "a\tb"},
+		{"X-Latin", "caf\xe9"},
+		{"X-Odd!", "1"},
+		{"X-Long", strings.Repeat("a", 65<<10)},
+		{"Location", "/uploads/1?sig=s"},
+		{"Www-Authenticate", `Bearer realm="desk"`},
 	},
 }
 
@@ -211,10 +263,13 @@ func genCaseOf(seed uint64) *genCase {
 		c.replyHeader["Location"] = []string{genChoices[string]{common: []string{"/other", genMoved + c.path}}.pick(r)}
 	}
 	if c.status == http.StatusNoContent || c.status == http.StatusNotModified {
-		c.reply, c.replyTrailer = genBody{name: "none"}, false
+		c.reply = genBody{name: "none"}
+		c.replyTrailer = false
 	}
 	if c.reply.text == "" {
-		c.gzip, c.slow, c.broken = false, false, false
+		c.gzip = false
+		c.slow = false
+		c.broken = false
 	}
 
 	// HTTP/2 sends names that differ only in case in the order of a map.
@@ -278,7 +333,8 @@ func (c *genCase) respond(w http.ResponseWriter, req *http.Request) {
 	}
 
 	half := len(c.reply.text) / 2
-	head, tail := []byte(c.reply.text[:half]), []byte(c.reply.text[half:])
+	head := []byte(c.reply.text[:half])
+	tail := []byte(c.reply.text[half:])
 	if c.gzip && strings.Contains(req.Header.Get("Accept-Encoding"), "gzip") {
 		h.Set("Content-Encoding", "gzip")
 		head, tail = genCompress(head, tail)

@@ -124,7 +124,8 @@ func genDifferences(t *testing.T, c *genCase) (all []genDifference) {
 
 	plain := genRun(t, c, false, 1)[0]
 	wrapped := genRun(t, c, true, 2)
-	once, again := wrapped[0], wrapped[1]
+	once := wrapped[0]
+	again := wrapped[1]
 
 	for i := range min(len(plain.requests), len(once.requests)) {
 		add(genSent, plain, once, plain.requests[i], once.requests[i])
@@ -241,7 +242,9 @@ func genCall(ctx context.Context, client *http.Client, req *http.Request) genDel
 	seen.addHeader("header", resp.Header)
 
 	body, err := io.ReadAll(resp.Body)
-	seen["body"], seen["end of body"], seen["time of end"] = string(body), genKindOf(err), time.Since(start).String()
+	seen["body"] = string(body)
+	seen["end of body"] = genKindOf(err)
+	seen["time of end"] = time.Since(start).String()
 	seen.addHeader("trailer", resp.Trailer)
 	return genDelivery{response: seen, err: err}
 }
