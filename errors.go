@@ -28,6 +28,9 @@ var (
 	// name only if every attempt so far has ended in ErrNoEffect. Claim.Do also returns it for an
 	// http.Request that doesn't match its claim, and the action then stays open.
 	//
+	// A call through Worker.Wrap gets it only if it can't replace the recorded request. The error
+	// says what has become of that one, and what to do.
+	//
 	// If the targets differ, or a header that names an account, two tenants may be using the same
 	// ID. Receipt and Cancel would then act on the other tenant's action. Put the tenant in the job
 	// ID of this and future actions, but not of earlier ones, because a job whose ID changes is

@@ -124,7 +124,11 @@ func (e *HeldError) Error() string {
 		text += "; the contract doesn't declare this response final (for a 4xx status, see HTTP.FinalStatuses), " +
 			"so check with the service whether any request took effect, and record the answer with Resolve or intentctl"
 	}
-	if e.Reason == receipt.ReasonAwaitingCall {
+	switch {
+	case e.Reason != receipt.ReasonAwaitingCall:
+	case e.MayHaveArrived: // It can't be canceled.
+		text += "; no worker will send it, so make the same call again, or check with the service, and confirm or reject the action"
+	default:
 		text += "; no worker will send it, so make the same call again, or cancel the action"
 	}
 	if e.Cause != nil && !strings.Contains(text, e.Cause.Error()) {

@@ -5,6 +5,7 @@ import (
 	"encoding/base64"
 	"fmt"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/intentlog/intentlog/intent"
@@ -113,13 +114,14 @@ type Target struct {
 	// intent.Intent{Target: "mail", Payload: message}.
 	Send func(context.Context, receipt.Request) (*receipt.Receipt, error)
 	// Equivalent reports whether a request means the same as the one recorded under its name,
-	// although their bytes differ. Set it if a release changes how a body is encoded, which would
-	// otherwise cause [ErrMismatch]. It is always the recorded bytes that are sent. Defaults to
-	// requiring equal requests.
+	// although their bytes differ, which would otherwise cause [ErrMismatch]. Use [Ignoring] for
+	// fields that vary, or that a release has added. It is the recorded bytes that are sent, unless a
+	// call through Worker.Wrap replaces a request that had no effect. Defaults to requiring equal
+	// requests.
 	//
-	// It is also called if the targets or the headers differ, so compare the targets and any header
-	// that names an account. If it accepts another tenant's request, the call returns that tenant's
-	// outcome, and its own request is never sent.
+	// Your own function is also called if the targets or the headers differ, so compare the targets
+	// and any header that names an account. If it accepts another tenant's request, the call returns
+	// that tenant's outcome, and its own request is never sent.
 	Equivalent func(saved, now intent.Intent) bool
 
 	// InDoubt (Worker only) says what to do with an action whose outcome can't be determined.
@@ -210,6 +212,32 @@ const AtLeastOnce InDoubt = 1
 // first waits for an answer. If an operator has asked for a retry, and the idempotency key expires
 // before that is sent, it holds the action for a new decision.
 const AtMostOnce InDoubt = 2
+
+// Ignoring returns an Equivalent function that accepts differences only in the named fields of the
+// query and of a JSON, form or multipart body, whether they are changed, added or removed:
+//
+//	Equivalent: intentlog.Ignoring("labels", "meta.sent_at")
+//
+// A name covers all that is inside the field, and items.at means that field in each element of the
+// list items. In a form, meta.sent_at is meta[sent_at]. Everything else is compared, including the
+// target, the headers and the length of a list. If parsing could hide a difference, as with a
+// repeated key in JSON, the requests differ.
+//
+// Never name a field that tells two writes apart, such as an amount or a recipient. If an ID is
+// reused by mistake, the second write would get the first one's outcome, and never be sent.
+//
+// Outside of Worker.Wrap, it is always the recorded body that is sent, so Ignoring can't correct a
+// request. A wrapped call sends its own only if the recorded request had no effect.
+func Ignoring(fields ...string) func(saved, now intent.Intent) bool {
+	fields = slices.Clone(fields)
+	return func(saved, now intent.Intent) bool {
+		if httpreq.OtherPart(saved, now) != "" {
+			return false
+		}
+		others, ok := httpreq.OtherFields(saved, now, fields)
+		return ok && len(others) == 0
+	}
+}
 
 // Bearer returns an Auth function that sends a bearer token.
 func Bearer(token string) func(*http.Request) error {

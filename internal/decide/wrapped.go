@@ -63,6 +63,23 @@ func (f Facts) paceCall(step Step) Step {
 	return step
 }
 
+// MayReplace reports whether a wrapped call with another body or query may take the place of the
+// recorded request, once [Next] returns Send.
+//
+// An operator's retry isn't enough by itself. After a 5xx or a lost response, the request may still
+// take effect, and lookups, webhooks and the next operator would look for the wrong one. Under a
+// valid key, the operator didn't have to check, and the service would answer from its memory.
+func (f Facts) MayReplace() bool {
+	a := f.Action
+	switch {
+	case !a.Wrapped || !a.Status.Open() || a.Accepted != "" || a.Disputed():
+		return false
+	case !f.MayHaveArrived():
+		return true
+	}
+	return f.Allowed() && a.AllowedByOperator && !a.AllowedUnderKey && a.WasOnlyRefused()
+}
+
 // onlyAwaitsCall reports whether the action is wrapped, and its next call may send it again without
 // asking the service or an operator. reason is why the last request failed.
 func (f Facts) onlyAwaitsCall(reason receipt.Reason) bool {

@@ -175,6 +175,7 @@ func (s *resolver) recordOrphan(ctx context.Context) Outcome {
 		response := *s.response
 		response.Attempt = 0
 		again.req = s.req
+		again.replacements = a.Replacements
 		again.svc = s.svc
 		again.response = &response
 

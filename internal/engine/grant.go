@@ -2,6 +2,7 @@ package engine
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/intentlog/intentlog/internal/decide"
@@ -51,19 +52,25 @@ func (s *resolver) secureClaim(ctx context.Context, heedPause func() error) erro
 
 // appendClaim appends the events that give this call a grant for one request. Usually that is a new
 // claim. For a held action it is the resolution of the hold, preceded by a claim if the call lacks
-// one.
+// one. The call's replacement follows, if it has one.
 func (s *resolver) appendClaim(ctx context.Context, a *history.Action, next decide.Step) error {
 	claim := s.journal.workerClaim()
 	claim.Absent = next.ProvenAbsent
 	if a.NeedsTerms {
 		claim.Terms = &s.req.Terms
 	}
-	if a.Status != history.Held {
-		return s.journal.append(ctx, claim)
-	}
 
-	resolution := history.Resolution{Decision: history.Retry, By: history.ByLookup, Reason: next.Message, Hold: a.HoldID}
-	return s.journal.append(ctx, claim, eventAbout(a, store.HoldResolved, resolution))
+	var err error
+	if events := s.replacementEvents(a); a.Status != history.Held {
+		err = s.journal.appendWithClaim(ctx, claim, events)
+	} else {
+		resolution := history.Resolution{Decision: history.Retry, By: history.ByLookup, Reason: next.Message, Hold: a.HoldID}
+		err = s.journal.append(ctx, claim, slices.Insert(events, 0, eventAbout(a, store.HoldResolved, resolution))...)
+	}
+	if err == nil {
+		s.noteReplaced()
+	}
+	return err
 }
 
 // beginBy returns when the intent expires by the local clock, or the zero time if it never does.
@@ -75,9 +82,9 @@ func (s *resolver) beginBy() time.Time {
 }
 
 // mayBegin reports whether the log lets this call begin a request: it holds the job's claim and an
-// unused grant, and the action's terms are recorded.
+// unused grant, and the request and its terms are recorded.
 func (s *resolver) mayBegin(a *history.Action) bool {
-	return s.journal.hasClaim() && s.journal.hasUnusedGrant(a) && !a.NeedsTerms
+	return s.journal.hasClaim() && s.journal.hasUnusedGrant(a) && !a.NeedsTerms && s.replacement == nil
 }
 
 // noteResponse keeps the result of a request for the next decision. It marks the request's grant as

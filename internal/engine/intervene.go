@@ -54,5 +54,6 @@ func (e *Engine) updateAction(ctx context.Context, job, name string, try func(*r
 func (j *journal) resolverOf(a *history.Action) *resolver {
 	s := j.newResolver(a.ID, forRun)
 	s.req, _ = a.Request() // history.Read has validated it.
+	s.replacements = a.Replacements
 	return s
 }

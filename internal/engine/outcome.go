@@ -66,6 +66,8 @@ type Outcome struct {
 	IsFirstSend bool
 	// IsPlaceholder is the result of [history.Action.IsPlaceholder].
 	IsPlaceholder bool
+	// IsOtherRequest reports that the outcome is that of a request which the call is still to replace.
+	IsOtherRequest bool
 	// WasTried reports that the call has sent a request, or has failed to.
 	WasTried bool
 	// IsOwnResponse reports that the outcome comes from the response to this call's last request.

@@ -27,8 +27,11 @@ type Request struct {
 	// WasRecorded reports that an earlier attempt of this Worker.Call saw the action in the log. If
 	// it is missing now, its job was deleted while the SDK was backing off.
 	WasRecorded bool
+	// MayReplace allows a wrapped call to replace a recorded request that had no effect.
+	MayReplace bool
 
-	asked *askedActions // of the run that makes the request; nil outside of a Worker.Job
+	notReplacing string        // why the call doesn't, although the request had no effect
+	asked        *askedActions // of the run that makes the request; nil outside of a Worker.Job
 }
 
 func checkNames(job, name string) error {

@@ -45,6 +45,9 @@ type resolver struct {
 	svc      *Service
 	noTarget error
 
+	replacements int          // the action's, when req was loaded
+	replacement  *replacement // nil unless the call is to replace req
+
 	// The evidence that this call has gathered, or nil: the result of its last request, and that of
 	// a lookup since the last request that may have been processed. Steps leave their results here,
 	// and the next decision gets them as [decide.Facts].
@@ -128,6 +131,7 @@ func (s *resolver) findService(ctx context.Context, a *history.Action) (err erro
 		if err != nil {
 			return err
 		}
+		s.replacements = a.Replacements
 		s.compareCall()
 	}
 
@@ -158,6 +162,10 @@ func (s *resolver) facts(a *history.Action) decide.Facts {
 		IsCall: s.want != nil, JobDisputed: s.journal.state.Disputed() != nil, OthersMayLookUp: s.engine.Options.Incarnation == "",
 	}
 
+	if s.isOvertaken(a) {
+		f.Response = evidenceOfEffect(s.response)
+		f.Lookup = evidenceOfEffect(s.lookup)
+	}
 	if s.lookup == nil {
 		f.AskedAt = s.journal.clock.earliest()
 	}
@@ -208,7 +216,7 @@ func (s *resolver) outcome() Outcome {
 
 	a := s.journal.state.Action(s.action)
 	req := s.req
-	if req.Action == "" {
+	if req.Action == "" || s.isOvertaken(a) {
 		req, _ = a.Request() // history.Read has validated it.
 	}
 	req.Terms = a.Terms // The resolver may have chosen terms that it never recorded.
@@ -216,6 +224,7 @@ func (s *resolver) outcome() Outcome {
 
 	out := recordedWith(s.journal.state, a, req, own)
 	out.WasTried = s.response != nil || s.attempts.backoffCause != nil
+	out.IsOtherRequest = s.replacement != nil
 	out.Postponed = s.postponed
 	out.Lookup = s.lookup
 	out.NoTarget = s.noTarget

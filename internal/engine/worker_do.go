@@ -120,21 +120,32 @@ func (j *journal) do(ctx context.Context, want *Request) (Outcome, error) {
 		if err := j.appendRequest(ctx, uncanceled, want.Target, request, true); err != nil {
 			return Outcome{}, actionError(want.Action, err)
 		}
-		return j.doMatching(ctx, want, svc)
+		return j.doMatching(ctx, want, svc, nil)
 	})
 }
 
-// doRecorded continues with an action that was already recorded, provided that it is the one wanted.
+// doRecorded continues with an action that was already recorded, provided that it is the one wanted,
+// or that the call may replace its request.
 func (j *journal) doRecorded(ctx context.Context, want *Request, svc *Service) (Outcome, error) {
 	a := j.state.Action(want.Action)
+	want.notReplacing = ""
+	if want.Wrapped && a.Wrapped {
+		return j.doWrapped(ctx, a, want, svc)
+	}
+	return j.doRepeated(ctx, a, want, svc)
+}
+
+// doRepeated continues with a recorded action if its request is the one wanted.
+func (j *journal) doRepeated(ctx context.Context, a *history.Action, want *Request, svc *Service) (Outcome, error) {
 	if err := svc.checkRepeated(ctx, a, want); err != nil {
 		return Outcome{}, err
 	}
-	return j.doMatching(ctx, want, svc)
+	return j.doMatching(ctx, want, svc, nil)
 }
 
 // doMatching returns the outcome of the wanted action if it has one, and otherwise resolves it.
-func (j *journal) doMatching(ctx context.Context, want *Request, svc *Service) (Outcome, error) {
+// replacement may be nil.
+func (j *journal) doMatching(ctx context.Context, want *Request, svc *Service, replacement *replacement) (Outcome, error) {
 	a := j.state.Action(want.Action)
 	switch {
 	case !a.Status.Open() || a.Disputed():
@@ -148,13 +159,18 @@ func (j *journal) doMatching(ctx context.Context, want *Request, svc *Service) (
 	s.want = want
 	s.client = want.Client
 	s.isSDKRetry = want.IsSDKRetry
+	s.replacement = replacement
 	if a.Target() == want.Target {
 		s.svc = svc
 	}
 
 	out, err := s.run(ctx)
-	if errors.Is(err, intentlog.ErrJobBusy) {
+	switch {
+	case errors.Is(err, intentlog.ErrJobBusy):
 		return j.blocked(want.Action), nil
+	case errors.Is(err, errCompareAgain), err == nil && j.state != nil && s.isStale(j.state.Action(want.Action)):
+		want.MayReplace = false // After a replacement by another call, two releases would take turns.
+		return Outcome{}, errStartOver
 	}
 	return out, actionError(want.Action, err)
 }

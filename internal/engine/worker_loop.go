@@ -47,7 +47,7 @@ func (s *resolver) run(ctx context.Context) (Outcome, error) {
 			s.journal.failures.reset()
 			waitsForLog++
 
-		case errors.Is(err, errPaused):
+		case errors.Is(err, errPaused), errors.Is(err, errCompareAgain) && s.want == nil:
 			return s.outcome(), nil
 
 		case done || err != nil:
@@ -65,6 +65,9 @@ func (s *resolver) step(ctx context.Context) (done bool, err error) {
 	}
 
 	a := s.journal.state.Action(s.action)
+	if err := s.checkRequest(uncanceled, a); err != nil {
+		return true, err
+	}
 	if s.steps == 0 {
 		s.attempts.wasThrottled = a.Status == history.Held && a.Hold.Unsent && a.Hold.Reason == receipt.ReasonThrottled && a.Hold.From == ""
 	}

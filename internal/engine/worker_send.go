@@ -124,11 +124,16 @@ func (s *resolver) outgoing(a *history.Action) httpcall.Outgoing {
 		return httpcall.Outgoing{}
 	}
 
-	return httpcall.Outgoing{
+	out := httpcall.Outgoing{
 		Request: s.request(a), Significant: s.req.Header, Missing: s.req.Missing,
 		Client: s.client, Location: s.attempts.redirect, Redirects: s.attempts.redirects, BeginBy: s.beginBy(),
 		AsIs: s.sendsAsIs(a), IsOnlyEquivalent: s.call.differs, WithoutKey: a.Wrapped && a.Terms.KeyHeader == "-" && !a.KeyReplaced,
 	}
+	if s.replacement != nil { // It will be the record by the time that it is sent.
+		out.Request.Intent = s.replacement.AsSent()
+		out.AsIs = true
+	}
+	return out
 }
 
 // acquirePermit waits until the target's limits admit a request. If they don't, it returns why.

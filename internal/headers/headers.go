@@ -3,6 +3,7 @@
 package headers
 
 import (
+	"maps"
 	"net/http"
 	"regexp"
 	"slices"
@@ -173,6 +174,16 @@ func Clone(h http.Header) http.Header {
 		clone[strings.Clone(name)] = values
 	}
 	return clone
+}
+
+// Canonical returns a copy of a header with canonical names.
+func Canonical(h http.Header) http.Header {
+	out := make(http.Header, len(h))
+	for _, name := range slices.Sorted(maps.Keys(h)) {
+		key := http.CanonicalHeaderKey(name)
+		out[key] = append(out[key], h[name]...)
+	}
+	return out
 }
 
 // Contains reports whether names includes the given header name, ignoring case.

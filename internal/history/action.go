@@ -42,6 +42,9 @@ type Action struct {
 
 	Wrapped        bool // see [Request]
 	requestAttempt int32
+	// Replacements counts the times that Digest and Detail have changed. See [Replaced].
+	Replacements  int
+	awaitsRequest bool
 
 	RequestedMS int64
 	EmittedMS   int64 // time of the request by its writer's clock
@@ -57,6 +60,7 @@ type Action struct {
 	grantSends              string   // the Sends of the claim that has Grant
 	sentKinds               []string // and of those that Sent counts; see [Action.MayHaveSent]
 	failures                []string // the ways in which those requests have ended; see [Action.Failure]
+	refused                 int      // how many of them have ended with a 4xx; see [Action.WasOnlyRefused]
 
 	// Void is how many of the requests that Sent counts are proved to have had no effect: a lookup
 	// found nothing when they could no longer arrive. They may still have left a failed object.
@@ -67,6 +71,8 @@ type Action struct {
 	// Allowed reports that an operator or the target's InDoubt has allowed a request without
 	// further evidence, and that Sent doesn't count that request yet.
 	Allowed bool
+	// AllowedByOperator reports that an operator gave the last such permission.
+	AllowedByOperator bool
 	// AllowedUnderKey reports that an operator gave that permission while the idempotency key was
 	// valid, and so was told that the request is safe.
 	AllowedUnderKey bool
@@ -155,6 +161,10 @@ func ReadAction(events []store.Record) (*Action, error) {
 
 	a := &Action{ID: events[0].ActionID, Status: Requested, Digest: events[0].PayloadDigest, Detail: events[0].Detail}
 	for _, r := range events[1:] {
+		if r.Type == store.ActionRequested && a.awaitsRequest {
+			a.replace(&r, a.Terms)
+			continue
+		}
 		if err := a.apply(&r); err != nil {
 			return nil, fmt.Errorf("event %q: %w", r.EventID, err)
 		}

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/intentlog/intentlog/intent"
+	"github.com/intentlog/intentlog/internal/headers"
 	"github.com/intentlog/intentlog/internal/httpbody"
 )
 
@@ -33,7 +34,7 @@ func headHash(in intent.Intent) string {
 }
 
 func fingerprint(in intent.Intent) string {
-	header := canonical(in.Header)
+	header := headers.Canonical(in.Header)
 	body, isCanonical := httpbody.Canonical(header.Get("Content-Type"), in.Payload)
 	if isCanonical {
 		delete(header, "Content-Type") // It is part of body, without a multipart boundary.

@@ -335,7 +335,7 @@ func (j *Job) apply(r *store.Record) error {
 
 var eventTypes = []string{
 	store.Started, store.ComputeStarted, store.ComputeFinished, store.ActionRequested, store.ActionPending, store.ActionConfirmed,
-	store.Reconciled, store.ActionRejected, store.HoldUnknown, store.HoldResolved, store.Completed, Erased,
+	store.Reconciled, store.ActionRejected, store.HoldUnknown, store.HoldResolved, store.Completed, Erased, Replaced,
 }
 
 // checkPosition checks that an event can follow the events before it, and returns the call in its
@@ -412,12 +412,13 @@ func (j *Job) claim(r *store.Record, call string) error {
 func (j *Job) request(r *store.Record, call string) error {
 	enqueued := call != j.Call || j.Claim.Worker == ""
 	name, ok := ids.Name(j.ID, r.ActionID)
+	earlier := j.Action(r.ActionID)
 	switch {
 	case !ok || ids.CheckName(name) != nil:
 		return fmt.Errorf("%w: action ID %q, want JOB/NAME", ErrMalformed, r.ActionID)
 	case j.Finished && !enqueued:
 		return fmt.Errorf("%w: action %q requested after COMPLETED", ErrMalformed, r.ActionID)
-	case j.Action(r.ActionID) != nil:
+	case earlier != nil && (!earlier.awaitsRequest || enqueued):
 		return fmt.Errorf("%w: action %q is already recorded", ErrMalformed, r.ActionID)
 	}
 
@@ -429,6 +430,12 @@ func (j *Job) request(r *store.Record, call string) error {
 		return fmt.Errorf("%w: the payload does not match its digest", ErrMalformed)
 	}
 
+	j.awaitsErased = j.awaitsErased || req.Erased != nil
+	if earlier != nil {
+		earlier.replace(r, req.Terms)
+		return nil
+	}
+
 	if j.byID == nil {
 		j.byID = map[string]int{}
 	}
@@ -438,9 +445,6 @@ func (j *Job) request(r *store.Record, call string) error {
 		NeedsTerms: enqueued && !req.Wrapped, Terms: req.Terms, Wrapped: req.Wrapped, requestAttempt: r.Attempt,
 	})
 	j.indexKeys(r.ActionID, req.Terms.Key)
-	if req.Erased != nil {
-		j.awaitsErased = true
-	}
 	if !enqueued {
 		j.grant(j.Action(r.ActionID), r)
 		return nil

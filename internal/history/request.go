@@ -201,7 +201,7 @@ func writeHeader(b *strings.Builder, prefix string, h http.Header) {
 	if len(h) == 0 {
 		return
 	}
-	h = canonical(h)
+	h = headers.Canonical(h)
 	for _, name := range names(h) {
 		for _, value := range h[name] {
 			b.WriteString(prefix)
@@ -391,8 +391,8 @@ func Diff(saved, now intent.Intent) string {
 		return "the path"
 	}
 
-	a := canonical(saved.Header)
-	b := canonical(now.Header)
+	a := headers.Canonical(saved.Header)
+	b := headers.Canonical(now.Header)
 	if !bytes.Equal(saved.Payload, now.Payload) {
 		if !httpbody.Equal(a.Get("Content-Type"), saved.Payload, b.Get("Content-Type"), now.Payload) {
 			if field := httpbody.DifferentField(a.Get("Content-Type"), saved.Payload, b.Get("Content-Type"), now.Payload); field != "" {
@@ -411,16 +411,6 @@ func Diff(saved, now intent.Intent) string {
 }
 
 func names(h http.Header) []string { return slices.Sorted(maps.Keys(h)) }
-
-// canonical returns a copy of the header with canonical names.
-func canonical(h http.Header) http.Header {
-	out := make(http.Header, len(h))
-	for _, name := range names(h) {
-		key := http.CanonicalHeaderKey(name)
-		out[key] = append(out[key], h[name]...)
-	}
-	return out
-}
 
 func add(h http.Header, name, value string) http.Header {
 	if h == nil {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/http"
 
+	"github.com/intentlog/intentlog/internal/headers"
 	"github.com/intentlog/intentlog/internal/httpbody"
 	"github.com/intentlog/intentlog/receipt"
 )
@@ -17,7 +18,7 @@ import (
 // Supply validates an operator's response, and converts it for the log. The status defaults to 200,
 // and a body without a Content-Type must be JSON.
 func Supply(resp receipt.Response) (*ResponseDoc, error) {
-	own := receipt.Response{StatusCode: resp.StatusCode, Header: canonical(resp.Header), Body: resp.Body}
+	own := receipt.Response{StatusCode: resp.StatusCode, Header: headers.Canonical(resp.Header), Body: resp.Body}
 	if own.StatusCode == 0 {
 		own.StatusCode = http.StatusOK
 	}

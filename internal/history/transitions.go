@@ -57,6 +57,8 @@ func (a *Action) apply(r *store.Record) error {
 		return a.pend(r)
 	case store.HoldResolved:
 		return a.resolve(r)
+	case Replaced:
+		return a.withdraw(r)
 	}
 	return a.holdOrReject(r)
 }
@@ -95,6 +97,9 @@ func (a *Action) holdOrReject(r *store.Record) error {
 	isCounted := a.endGrant(r, h.Unsent)
 	if isCounted {
 		a.failures = with(a.failures, h.failure())
+	}
+	if isCounted && h.isRefusal() {
+		a.refused++
 	}
 	a.noteObjects(h.Objects)
 
@@ -351,7 +356,8 @@ func (a *Action) retry(r *store.Record, by string) error {
 	}
 
 	a.Allowed = true
-	a.AllowedUnderKey = by != BySetting && a.hasValidKey(r.CommitMS)
+	a.AllowedByOperator = by != BySetting
+	a.AllowedUnderKey = a.AllowedByOperator && a.hasValidKey(r.CommitMS)
 	if a.Sent > 0 {
 		a.Forced++
 	}

@@ -150,8 +150,8 @@ func (s *Service) payload(recorded []byte, out Outgoing) ([]byte, error) {
 	case out.AsIs:
 		return client.body, nil
 	case out.IsOnlyEquivalent && client.IsSigned():
-		return nil, errors.New("the call has signed a request that only Target.Equivalent takes for the recorded one, so neither can be sent; " +
-			"make the recorded call again, or cancel the action and use a new ID")
+		return nil, errors.New("the call is signed, and only Target.Equivalent takes it for the recorded request, so neither can be sent; " +
+			"make the recorded call again, or check with the service, and then confirm the action, or reject it and use a new ID")
 	}
 
 	rest, secrets := httpbody.Cut(client.req.Header.Get("Content-Type"), client.body, s.Contract.HTTP.SecretFields)

@@ -1,5 +1,5 @@
 // Package httpreq edits an HTTP request before it is sent: it adds static credentials, and buffers
-// the body.
+// the body. It also compares a request with the recorded one.
 package httpreq
 
 import (

@@ -72,6 +72,8 @@ func failureToShow(out engine.Outcome) (_ receipt.Response, ok bool) {
 	switch {
 	case out.Waiting != "", out.Pause != nil, out.Reason == receipt.ReasonUnknownTarget:
 		return last, false // Only the error says what is in the way.
+	case out.IsOtherRequest && status != http.StatusTooManyRequests:
+		return last, false // The program would take it for the verdict on its corrected request.
 	case history.IsContradiction(out.Reason), out.Reason == receipt.ReasonConflict:
 		return last, false
 	case out.Status == history.Rejected && out.Reason != receipt.ReasonRejected:

@@ -26,9 +26,22 @@ type actionID struct {
 	job     string
 	invalid error
 
-	// lock lets one request proceed at a time, and guards attempts, as in a [Call].
+	// lock lets one request proceed at a time, and guards the other fields, as in a [Call].
 	lock     chan struct{}
 	attempts attempts
+	first    *intent.Intent // the context's first write
+	isSpent  bool           // one of its writes was the recorded one, or the first was refused
+}
+
+// mayReplace reports whether a write may take the place of a recorded one that had no effect. Only
+// the context's first write may, and its retries. After a 429, a client may ask about its rate limit
+// with a POST to the same URL, and that question must not become the write.
+func (id *actionID) mayReplace(in intent.Intent) bool {
+	if id.first == nil {
+		id.first = &in
+		return true
+	}
+	return !id.isSpent && history.Diff(*id.first, in) == ""
 }
 
 // WithID implements worker.WithID.
@@ -91,9 +104,12 @@ func (w *Wrapper) perform(req *http.Request, id *actionID, s *httpcall.Service) 
 func (w *Wrapper) try(req *http.Request, id *actionID, s *httpcall.Service, want engine.Request) (*http.Response, error) {
 	want.IsSDKRetry = id.attempts.responded
 	want.WasRecorded = id.attempts.recorded
+	want.MayReplace = id.mayReplace(want.Intent)
 
 	// The target's own functions may use a wrapped client too, as a lookup that searches by POST does.
 	out, err := w.Perform(withoutID(req.Context()), id.job, want)
+	wasRecord := out.Status != history.Unrequested && !out.IsOtherRequest
+	id.isSpent = id.isSpent || wasRecord || (want.MayReplace && errors.Is(err, intentlog.ErrMismatch))
 	own := want.Client.Response()
 	id.attempts.recorded = id.attempts.recorded || (out.Status != history.Unrequested && out.Waiting == "")
 	id.attempts.responded = id.attempts.responded || own != nil

@@ -194,6 +194,9 @@ func (n *narrator) requested(a *history.Action) {
 		what = "the request " + payload.Route(req.Intent)
 	}
 	text := "Saved " + what + " to " + display.ServiceName(req.Target) + "."
+	if a.Replacements > 0 {
+		text = "The program has changed the request. Saved " + what + " in place of the earlier one."
+	}
 	if a.Detail == "" {
 		text = "Saved the name " + display.Line(a.ID, 310) + ", without a request."
 	}

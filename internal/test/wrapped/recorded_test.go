@@ -243,7 +243,6 @@ func TestMismatch(t *testing.T) {
 	for i, advice := range []string{`"order.items[1].at" differs`, "HTTP.NoEffect"} {
 		require.ErrorIs(t, wrapped.errs[i], intentlog.ErrMismatch)
 		require.ErrorContains(t, wrapped.errs[i], advice)
-		require.ErrorContains(t, wrapped.errs[i], "Target.Equivalent")
 	}
 }
 

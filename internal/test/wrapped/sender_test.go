@@ -263,18 +263,6 @@ func TestReplayOfOwnKey(t *testing.T) {
 	require.Equal(t, receipt.ReasonConflict, heldFor(wrapped.lastErr()), "the library's own key can't have been sent before")
 }
 
-func TestEquivalentSendsTheRecord(t *testing.T) {
-	target := intentlog.Target{Equivalent: func(_, _ intent.Intent) bool { return true }}
-	w := run(t, target, true, func(w *world) {
-		w.next(respond(429, ""))
-		w.deliver()
-		w.post(w.id(), deskURL+"/tickets", "{}", "X-Signature", "of another body")
-		require.ErrorContains(w, w.lastErr(), "Target.Equivalent")
-		w.post(w.id(), deskURL+"/tickets", "{}")
-	})
-	require.Equal(t, []request{w.writes[0], w.writes[0]}, w.writes)
-}
-
 // Two accounts make the same write under one ID, in every order and with every fault.
 func TestTwoAccounts(t *testing.T) {
 	faults := []reaction{succeed, respond(429, ""), loseResponse, loseRequest}
