@@ -77,7 +77,7 @@ func (f Facts) MayReplace() bool {
 	case !f.MayHaveArrived():
 		return true
 	}
-	return f.Allowed() && a.AllowedByOperator && !a.AllowedUnderKey && a.WasOnlyRefused()
+	return a.Allowed && !f.mayBeSending() && a.AllowedByOperator && !a.AllowedUnderKey && a.WasOnlyRefused()
 }
 
 // onlyAwaitsCall reports whether the action is wrapped, and its next call may send it again without

@@ -25,15 +25,15 @@ func Differences(a, b Request, ignored []string) (names []string, ok bool) {
 	_, queryA, _ := strings.Cut(a.Path, "?")
 	_, queryB, _ := strings.Cut(b.Path, "?")
 
-	ok = (queryA == queryB || d.compareParsed(formTree(queryA), formTree(queryB))) &&
-		(isSameBody(a, b) || d.compareParsed(bodyTree(a), bodyTree(b)))
+	ok = (queryA == queryB || d.compareParsed(formTree(queryA), formTree(queryB))) && d.compareBodies(a, b)
 	return slices.Sorted(maps.Keys(d.names)), ok && !d.names[""]
 }
 
-func isSameBody(a, b Request) bool {
+// compareBodies reports whether two bodies are the same, or differ only in fields.
+func (d differ) compareBodies(a, b Request) bool {
 	typeA := a.Header.Get("Content-Type")
 	typeB := b.Header.Get("Content-Type")
-	return (typeA == typeB && bytes.Equal(a.Body, b.Body)) || Equal(typeA, a.Body, typeB, b.Body)
+	return (typeA == typeB && bytes.Equal(a.Body, b.Body)) || d.compareParsed(bodyTree(a), bodyTree(b)) || Equal(typeA, a.Body, typeB, b.Body)
 }
 
 // FieldNames returns the names that [Differences] uses for fields as people write them, as in

@@ -68,6 +68,13 @@ func (j *job) request(name string, r history.Request) *job {
 	return j.add(store.ActionRequested, j.action, j.digest, detail)
 }
 
+// replace adds a later call's request in place of the last one.
+func (j *job) replace(r history.Request) *job {
+	j.add(store.HoldResolved, j.action, j.digest, history.Resolution{Decision: history.Retry, By: history.ByLookup, Reason: "it is safe", Hold: j.hold})
+	_, name := ids.Split(j.action)
+	return j.add(history.Replaced, j.action, j.digest, "").request(name, r)
+}
+
 func charge(terms history.Terms) history.Request {
 	return history.Request{Intent: intent.POST("bank", "/charges", []byte(`{"amount":1799}`)), Terms: terms}
 }
@@ -174,6 +181,11 @@ func scenario(t *testing.T) []*job {
 	fromSDK.FromSDK = true
 	wrapped := charge(forever)
 	wrapped.Wrapped = true
+	changed := wrapped
+	changed.Payload = []byte(`{"amount":1800}`)
+	replaced := func(id string) *job {
+		return empty(id).claim(billingClaim).request("call", wrapped).held(slowDown).claim(billingClaim).replace(changed)
+	}
 
 	supplied := &history.ResponseDoc{Code: 201, Header: map[string]string{"Content-Type": "application/json"}, Body: `{"id":"ch_7"}`}
 	corrected := &history.ResponseDoc{Code: 200, Base64: "/wA="}
@@ -185,6 +197,7 @@ func scenario(t *testing.T) []*job {
 		empty("response-corrected").claim(billingClaim).request("call", wrapped).held(unknown).
 			decide(history.Resolution{Decision: history.Confirm, By: "ada", Reason: "on the statement", Response: corrected}).
 			supply(supplied).supply(corrected),
+		replaced("replaced").receipt(store.ActionConfirmed, created),
 		sent("confirmed", forever).receipt(store.ActionConfirmed, created),
 		sent("confirmed-in-sandbox", forever).sandboxReceipt(history.Sandbox{TestKey: true, TestHost: "sandbox test"}, created),
 		sent("reconciled", none).claim(billingClaim).receipt(store.Reconciled, found).receipt(store.ActionConfirmed, found),
@@ -224,6 +237,7 @@ func scenario(t *testing.T) []*job {
 
 		// Erased jobs.
 		empty("erased").claim(billingClaim).request("charge", inJSON).receipt(store.ActionConfirmed, created).erase(),
+		replaced("erased-replaced").receipt(store.ActionConfirmed, created).erase(),
 		program("erased-job").compute("classify", `"urgent"`).request("upload", everyLine).held(unknown).
 			decide(history.Resolution{Decision: history.Confirm, By: "ada", Reason: "on the statement", Reference: "ch_7"}).
 			claim(history.Claim{Worker: billingClaim.Worker, Program: true}).completeWith(`"refunded"`).erase(),
@@ -256,6 +270,7 @@ func scenario(t *testing.T) []*job {
 		empty("keep-wrapped-crashed").claim(billingClaim).request("call", wrapped),
 		empty("keep-wrapped-throttled").claim(billingClaim).request("call", wrapped).
 			held(history.Hold{Reason: receipt.ReasonAwaitingCall, Unsent: true, WaitMS: 1000, ResponseDoc: slowDown.ResponseDoc}),
+		replaced("keep-wrapped-replaced"),
 		empty("keep-wrapped-signed").claim(billingClaim).request("call", wrapped).
 			claim(history.Claim{Worker: billingClaim.Worker, Sends: history.SendsRecorded}).
 			claim(history.Claim{Worker: billingClaim.Worker, Sends: history.SendsSigned}),

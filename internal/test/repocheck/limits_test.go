@@ -29,6 +29,7 @@ var limitSources = []struct {
 	{"a job ID", "internal/ids", "Max = %"},
 	{"an action's name", "internal/ids", "MaxName = %"},
 	{"a request's body", "intent", "MaxPayload = %"},
+	{"a job whose request is replaced", "internal/engine", "maxReplacedJob = %"},
 	{"`Target.MaxResponse`", "internal/httpcall", "s.MaxResponse <= 0 { s.MaxResponse = %"},
 	{"a receipt", "internal/history", "MaxReceipt = %"},
 	{"an error response's body", "internal/history", "maxBody = %"},

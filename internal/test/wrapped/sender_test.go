@@ -303,14 +303,16 @@ func TestTwoAccounts(t *testing.T) {
 
 // The first account's program has given up. Its recorded header must not steer the second one's retry.
 func TestRetryStaysWithItsAccount(t *testing.T) {
-	plain, wrapped := compare(t, intentlog.Target{Contract: withKeys}, func(w *world) {
-		w.next(respond(429, ""), loseResponse)
-		for _, account := range []string{"a", "b", "b"} {
-			w.deliver("X-Db", account)
-		}
-	})
-	require.Equal(t, plain.sent("X-Db"), wrapped.sent("X-Db"))
-	require.Len(t, wrapped.tickets, 1)
+	for requests, contract := range map[int]receipt.Contract{3: withKeys, 2: withLookup(withKeys)} {
+		plain, wrapped := compare(t, intentlog.Target{Contract: contract}, func(w *world) {
+			w.next(respond(429, ""), loseResponse)
+			for _, account := range []string{"a", "b", "b"} {
+				w.deliver("X-Db", account)
+			}
+		})
+		require.Equal(t, plain.sent("X-Db")[:requests], wrapped.sent("X-Db"))
+		require.Len(t, wrapped.tickets, 1)
+	}
 }
 
 func TestDroppedMessage(t *testing.T) {
