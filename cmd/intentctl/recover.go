@@ -21,7 +21,7 @@ func recoverCommand(t *tool) *cobra.Command {
 		Short: "Ask a running worker to check held requests now",
 		Long: `Ask a running worker to check held requests now, instead of at their next scheduled check.
 The worker asks the service what happened, records any result, and retries where that is safe.
-It never sends the request of a wrapped client: queue its message again, or cancel it.
+It never sends the request of a wrapped client: queue its message again, or see intentctl trace.
 With a filter, the command does a dry run and shows how many requests match, unless you add --yes.
 
 On Fluss the command fails, because it can't reach another process. Use the console of the process

@@ -6,6 +6,7 @@
 package explain
 
 import (
+	"slices"
 	"strings"
 	"time"
 
@@ -43,6 +44,8 @@ type Case struct {
 	mayLeaveSandbox bool
 	isWrapped       bool
 	onlyAwaitsCall  bool // the program's next call may send it, so a retry would change nothing
+
+	retryLetsReplace bool // after a retry, and only then, that call may send a changed request
 }
 
 // CaseOfUnreadable describes a job that is damaged or of a newer version, and returns nil for any
@@ -91,6 +94,9 @@ func CaseOf(a *jobs.Action, hide bool) *Case {
 		display.Clock(time.UnixMilli(a.EmittedMS), t.Now) + ": The request was saved. " + c.arrival(a.Action),
 		strings.TrimSpace(display.Clock(c.Since, t.Now) + ": It was put on hold. " + evidenceOf(a.Action, hide)),
 	}
+	if a.Replacements > 0 {
+		c.Known = slices.Insert(c.Known, 1, wasReplaced)
+	}
 
 	f := a.Facts()
 	if f.IsPastExpires() && decide.AutoResolves(c.Reason, a.Hold.Manual) {
@@ -101,7 +107,8 @@ func CaseOf(a *jobs.Action, hide bool) *Case {
 		c.describeStop(a)
 	}
 	c.describeRetry(f)
-	c.onlyAwaitsCall = c.Reason == receipt.ReasonAwaitingCall && (c.Safe != "" || (f.Allowed() && !c.Stopped))
+	c.retryLetsReplace = a.Wrapped && a.WasOnlyRefused() && f.KeyLeft() <= 0 && !f.MayReplace()
+	c.onlyAwaitsCall = c.Reason == receipt.ReasonAwaitingCall && !c.retryLetsReplace && (c.Safe != "" || (f.Allowed() && !c.Stopped))
 	if !a.Hold.Manual && !c.LeftSandbox {
 		c.describeCheck(f)
 	}

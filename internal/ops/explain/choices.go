@@ -24,7 +24,7 @@ func (c *Case) Choices() []Choice {
 			choices[i].Safe = c.Safe
 		}
 		if choice.Value == history.Retry && c.isWrapped {
-			choices[i].leaveToCall(c.MayHaveArrived)
+			choices[i].leaveToCall(c.MayHaveArrived, c.retryLetsReplace)
 		}
 		if choice.Value == history.Confirm && c.LacksResponse {
 			choices[i].Effect = "Nothing is sent. " + willLack

@@ -99,7 +99,10 @@ func describeHoldOf(a *history.Action) (title, next string) {
 
 	title, next = DescribeHold(h.Reason, a.Target(), decide.AutoResolves(h.Reason, h.Manual))
 	if a.Wrapped {
-		next = cmp.Or(adviceForWrapped(h), next)
+		next = cmp.Or(adviceForWrapped(h, a.MayHaveArrived()), next)
+	}
+	if a.Wrapped && h.Reason == receipt.ReasonMissingCredentials { // Its call has the secrets, but may have signed other bytes.
+		title = withService("The program's call couldn't send the recorded request to #.", a.Target())
 	}
 	return title, next
 }

@@ -12,8 +12,12 @@ import (
 // This file has the texts about the requests of a wrapped client. Only the program's own call sends
 // such a request, so nothing may promise that a worker will.
 
-// AwaitsCall says what to do about one such request.
-const AwaitsCall = "No worker will send it. Queue its message again, so that the program repeats the call, or cancel the request."
+const queueAgain = "No worker will send it. Queue its message again, so that the program repeats the call"
+
+// AwaitsCall says what to do about one such request, whether or not it may have arrived.
+const AwaitsCall = queueAgain + ", or cancel the request. " + cancelOnlyStops
+
+const cancelOnlyStops = "Canceling only stops a request that may have arrived, which then still needs a decision."
 
 // AwaitCalls is [AwaitsCall] for n requests among others.
 func AwaitCalls(n int) string {
@@ -21,52 +25,66 @@ func AwaitCalls(n int) string {
 		return "1 request is from a wrapped client. " + AwaitsCall
 	}
 	return display.Number(n) + " requests are from a wrapped client. No worker will send them. " +
-		"Queue their messages again, so that the program repeats the calls, or cancel the requests."
+		"Queue their messages again, so that the program repeats the calls, or cancel the requests. " + cancelOnlyStops
 }
+
+const wasReplaced = "The program has changed the request since. The history has each version."
 
 const checksOnly = "A worker checks it automatically if it can. "
 
-// wrappedNext replaces the advice for the holds that a worker would otherwise continue.
+// wrappedNext replaces the advice for the holds that a worker would otherwise continue. It is
+// followed by the alternative, which depends on whether the request may have arrived.
 var wrappedNext = map[receipt.Reason]string{
-	receipt.ReasonTransport:     checksOnly + AwaitsCall,
-	receipt.ReasonInFlight:      checksOnly + AwaitsCall,
-	receipt.ReasonThrottled:     AwaitsCall,
-	receipt.ReasonUnreachable:   AwaitsCall,
-	receipt.ReasonAuth:          "Renew them. " + AwaitsCall,
-	receipt.ReasonUnknownTarget: "Ask a developer to add it or, if it exists, to make the change that the message describes. " + AwaitsCall,
+	receipt.ReasonAwaitingCall:  queueAgain,
+	receipt.ReasonTransport:     checksOnly + queueAgain,
+	receipt.ReasonInFlight:      checksOnly + queueAgain,
+	receipt.ReasonThrottled:     queueAgain,
+	receipt.ReasonUnreachable:   queueAgain,
+	receipt.ReasonAuth:          "Renew them. " + queueAgain,
+	receipt.ReasonUnknownTarget: "Ask a developer to add it or, if it exists, to make the change that the message describes. " + queueAgain,
 
-	receipt.ReasonMissingCredentials: AwaitsCall,
+	// A call that has signed other bytes fails in the same way each time.
+	receipt.ReasonMissingCredentials: "No worker will send it. Queue its message again if the program can still make exactly the recorded call",
 }
 
 // adviceForWrapped returns the advice for a wrapped action's hold, or "" if the usual one applies.
-func adviceForWrapped(h *history.Hold) string {
-	if decide.AutoResolves(h.Reason, false) && h.Manual { // It needs a decision.
+// inDoubt reports whether the request may have arrived, in which case canceling wouldn't end the hold.
+func adviceForWrapped(h *history.Hold, inDoubt bool) string {
+	advice := wrappedNext[h.Reason]
+	if advice == "" || (decide.AutoResolves(h.Reason, false) && h.Manual) { // The latter needs a decision.
 		return ""
 	}
 	if h.Reason == receipt.ReasonAwaitingCall && h.Code == http.StatusUnauthorized {
-		return "Its credentials were refused, so renew them unless the program does. " + AwaitsCall
+		advice = "Its credentials were refused, so renew them unless the program does. " + advice
 	}
-	return wrappedNext[h.Reason]
+
+	if inDoubt {
+		return advice + ". Otherwise check the service's records, then decide."
+	}
+	return advice + ", or cancel the request."
 }
 
 // DescribeGroup is like [DescribeHold], for holds of which only the index was read. That doesn't
 // show which of them are wrapped, so a promise to send them comes with that exception.
 func DescribeGroup(reason receipt.Reason, service string, autoResolves bool) (title, next string) {
 	title, next = DescribeHold(reason, service, autoResolves)
-	onlyChecks := reason == receipt.ReasonTransport || reason == receipt.ReasonInFlight
-	if !onlyChecks && adviceForWrapped(&history.Hold{Reason: reason, Manual: !autoResolves}) != "" {
+	promisesNothing := reason == receipt.ReasonTransport || reason == receipt.ReasonInFlight || reason == receipt.ReasonAwaitingCall
+	if !promisesNothing && adviceForWrapped(&history.Hold{Reason: reason, Manual: !autoResolves}, false) != "" {
 		next += exceptWrapped
 	}
 	return title, next
 }
 
-const exceptWrapped = " The exception is a request of a wrapped client: queue its message again, or cancel it."
+const exceptWrapped = " The exception is a request of a wrapped client: queue its message again, or open its job to end it."
 
 // leaveToCall changes the choice to retry for a wrapped request.
-func (c *Choice) leaveToCall(inDoubt bool) {
+func (c *Choice) leaveToCall(inDoubt, letsReplace bool) {
 	if inDoubt {
 		c.Label = "It did not happen. Let the program send it again"
 	}
 	c.Button = "Allow the request"
 	c.Effect = "No worker will send it, so queue its message again afterward."
+	if letsReplace {
+		c.Effect += " If the program has changed the request by then, it sends the new one instead."
+	}
 }

@@ -179,6 +179,8 @@ func changeSince(t, then *jobs.Timeline, action string, r Ruling) string {
 	case !r.needsHold() || a.Sent <= old.Sent:
 	case r.Verdict == history.Reject: // A key rules out a second effect, but a rejection says that there was none.
 		return sentAgain
+	case a.Replacements > old.Replacements: // The operator has looked for another request.
+		return "the program has replaced it with another, which may have arrived"
 	case old.Sent == 0 || !isOneEffect(a):
 		return sentAgain
 	}

@@ -17,19 +17,31 @@ import (
 // supplied. The log's own keys and numbers aren't among them.
 
 // labels has every name that a search gives to an ID or a value that has none of its own.
-const labels = "job.action.target.method.path.key.reference.computation.decided by.why.message.response.result.body.comment"
+const labels = "job.action.target.method.path.key.reference.computation.decided by.why.message.response.result.body.comment.replaced"
 
-// valuesOf returns the values in some events. If hide is true, it leaves out bodies and the messages
-// of services.
+// valuesOf returns the values in some events of one action. If hide is true, it leaves out bodies and
+// the messages of services.
 func valuesOf(records []*store.Record, hide bool) iter.Seq[payload.Field] {
 	return func(yield func(payload.Field) bool) {
 		v := &valueList{yield: yield, hide: hide}
-		for _, r := range records {
-			if r.Type == store.ActionRequested {
-				v.request(r)
-			} else {
+		var replaced []*store.Record
+		for i, r := range records {
+			switch {
+			case r.Type != store.ActionRequested:
 				v.event(r)
+			case slices.ContainsFunc(records[i+1:], func(later *store.Record) bool { return later.Type == store.ActionRequested }):
+				replaced = append(replaced, r)
+			default:
+				v.request(r)
 			}
+		}
+
+		// Whoever erases a person's data must find these too. They are marked, or an address that a
+		// release has corrected would seem to have got the mail. They come last, so that a value that
+		// the current request shares isn't marked.
+		v.prefix = "replaced."
+		for _, r := range replaced {
+			v.request(r)
 		}
 	}
 }
@@ -44,11 +56,12 @@ func withoutOperators(records []*store.Record, except string) []*store.Record {
 type valueList struct {
 	yield  func(payload.Field) bool
 	hide   bool
+	prefix string // of each name
 	isDone bool
 }
 
 func (v *valueList) add(name, value string) {
-	v.isDone = v.isDone || (value != "" && !v.yield(payload.Field{Name: name, Value: value}))
+	v.isDone = v.isDone || (value != "" && !v.yield(payload.Field{Name: v.prefix + name, Value: value}))
 }
 
 func (v *valueList) request(r *store.Record) {

@@ -158,7 +158,7 @@ func (v *jobView) fill(t *jobs.Timeline, shown *jobs.Action, next jobs.Check, hi
 
 	for _, step := range explain.StepsOf(t, hide) {
 		s := stepView{Step: step, Body: responseText(step.Response, hide)}
-		if step.Saved != nil && step.Saved.ID != shown.ID {
+		if step.Saved != nil && (step.Saved.ID != shown.ID || step.Saved.Replacements < shown.Replacements) {
 			s.Request = newRequestView(step.Saved, hide)
 		}
 		if !hide {
