@@ -44,8 +44,8 @@ func TestRun(t *testing.T) {
 	})
 
 	want := map[string]int64{
-		"trace.sql": 8, "import": 26, "fresh-taskmanager": 26, "kv-snapshot": 26, "jobs": 1,
-		"open_intents.sql": 3, "held_intents.sql": 2, "effects_per_hour.sql": 1, "contention": 3,
+		"trace.sql": 8, "import": 34, "fresh-taskmanager": 34, "kv-snapshot": 34, "jobs": 1,
+		"open_intents.sql": 4, "held_intents.sql": 3, "effects_per_hour.sql": 1, "contention": 3,
 	}
 	t.Run("default", func(t *testing.T) { require.Equal(t, want, runCases(t, flinktest.Flink120Fluss1)) })
 	for _, name := range []string{"1.20-fluss-0.9", "2.2-fluss-0.9"} {

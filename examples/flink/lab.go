@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
@@ -19,6 +20,7 @@ import (
 	"github.com/intentlog/intentlog/internal/test/flinktest"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/flussstore"
+	"github.com/intentlog/intentlog/worker"
 )
 
 // A lab is a Fluss cluster and a Flink cluster, with a log and its events_by_id table.
@@ -37,7 +39,7 @@ type lab struct {
 	snapshot *snapshot // the snapshot that this scan started from
 }
 
-// openLab starts both clusters, creates the log, and fills it with four jobs.
+// openLab starts both clusters, creates the log, and fills it with jobs.
 func openLab(ctx context.Context, v flinktest.Version, lake bool) (_ *lab, err error) {
 	l := &lab{version: v}
 	defer func() {
@@ -104,7 +106,11 @@ func openLab(ctx context.Context, v flinktest.Version, lake bool) (_ *lab, err e
 		return nil, err
 	}
 	l.closers = append(l.closers, l.sink.Close)
-	return l, l.fill(ctx)
+
+	if err := l.fill(ctx); err != nil || lake { // The lakehouse's cases don't ask for open intents.
+		return l, err
+	}
+	return l, l.addReplaced(ctx)
 }
 
 // anyRetention hides a log's retention from a worker. The lab has to see the table's TTL pass
@@ -196,6 +202,34 @@ func (l *lab) fill(ctx context.Context) error {
 	// An operator stops the last one, which must not count as an outcome.
 	if err := w.Cancel(ctx, stopped, "followup", intentlog.Cancellation{Stop: true}); !errors.Is(err, intentlog.ErrTooLate) {
 		return errors.Join(err, errors.New("the action is not stopped"))
+	}
+	return nil
+}
+
+// replaced is the job of a wrapped client. Both of its requests get a 429, and the second replaces
+// the first.
+const replaced = "ticket-1046"
+
+func (l *lab) addReplaced(ctx context.Context) error {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusTooManyRequests) }))
+	defer server.Close()
+	w, err := worker.Open(ctx, l.log, &worker.Options{Targets: intentlog.Targets{"chat": {Base: server.URL}}})
+	if err != nil {
+		return err
+	}
+	defer w.Close()
+
+	client := &http.Client{Transport: w.Wrap(nil)}
+	for _, body := range []string{"first", "second"} {
+		req, err := http.NewRequestWithContext(worker.WithID(ctx, replaced), http.MethodPost, server.URL+"/messages", strings.NewReader(body))
+		if err != nil {
+			return err
+		}
+		resp, err := client.Do(req)
+		if err != nil {
+			return err
+		}
+		_ = resp.Body.Close()
 	}
 	return nil
 }

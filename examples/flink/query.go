@@ -34,9 +34,12 @@ func query(name string) (string, error) {
 func (l *lab) wanted(ctx context.Context, name string) ([]string, error) {
 	switch name {
 	case "open_intents.sql":
-		return []string{held + " " + held + "/followup 1", abandoned + " " + abandoned + "/followup 1", stopped + " " + stopped + "/followup 1"}, nil
+		return []string{
+			held + " " + held + "/followup 1", abandoned + " " + abandoned + "/followup 1", stopped + " " + stopped + "/followup 1",
+			replaced + " " + replaced + "/call 1",
+		}, nil
 	case "held_intents.sql":
-		return []string{"canceled 1", "transport 1"}, nil
+		return []string{"awaiting_call 1", "canceled 1", "transport 1"}, nil
 	}
 	h, err := l.log.Load(ctx, recovered)
 	at := slices.IndexFunc(h.Records, func(r store.Record) bool { return r.Type == store.ActionConfirmed })
