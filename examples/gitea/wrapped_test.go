@@ -9,7 +9,9 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"path"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -37,6 +39,8 @@ func TestWrappedWorker(t *testing.T) {
 	needGitea(t)
 	s := startServer(t, "db")
 
+	t.Run("added-field", func(t *testing.T) { testAddedField(t, s) })
+	t.Run("corrected-422", func(t *testing.T) { testCorrectedRefusal(t, s) })
 	t.Run("sqlite", func(t *testing.T) { testWrapped(t, s, "sqlite:"+filepath.Join(t.TempDir(), "intents.db")) })
 	t.Run("postgres", func(t *testing.T) {
 		url := pgtest.Run(t, nil).URL("postgres")
@@ -92,6 +96,133 @@ func testWrapped(t *testing.T, s *server, address string) {
 	}
 }
 
+// The first release leaves one ticket filed, one filed without a response, and one turned away. The
+// next release also assigns its tickets.
+func testAddedField(t *testing.T, s *server) {
+	r := newReleases(t, s)
+	r.faults = map[string]int{"lost": http.StatusBadGateway, "throttled": http.StatusTooManyRequests}
+	first := r.start()
+	require.NoError(t, first("filed", ticketOf("filed")))
+	require.Error(t, first("throttled", ticketOf("throttled")))
+	r.isLookupDown = true
+	require.Error(t, first("lost", ticketOf("lost")))
+	r.isLookupDown = false
+
+	assigned := func(job string) issue {
+		ticket := ticketOf(job)
+		ticket.Assignee = "bot"
+		return ticket
+	}
+	require.ErrorIs(t, first("filed", assigned("filed")), intentlog.ErrMismatch)
+	require.ErrorIs(t, first("lost", assigned("lost")), intentlog.ErrMismatch)
+
+	r.target.Equivalent = intentlog.Ignoring("assignee")
+	jobs := []string{"filed", "lost", "throttled", "new"}
+	r.finish(jobs, assigned)
+
+	var issues []struct{ Title string }
+	s.call(t, s.token, "GET", "/repos/"+r.repo+"/issues?assigned_by=bot", nil, &issues)
+	require.ElementsMatch(t, []struct{ Title string }{{"Follow up on throttled"}, {"Follow up on new"}}, issues)
+}
+
+// The first release leaves the title out. Gitea refuses that with a 422, which this contract doesn't
+// list as final.
+func testCorrectedRefusal(t *testing.T, s *server) {
+	r := newReleases(t, s)
+	r.target.Contract.HTTP.FinalStatuses = nil
+	jobs := []string{"ticket-1", "ticket-2", "ticket-3"}
+	deliver := r.start()
+	for _, job := range jobs {
+		require.ErrorContains(t, deliver(job, issue{Body: ticketOf(job).Body}), "422")
+	}
+
+	for _, job := range jobs {
+		require.ErrorContains(t, deliver(job, ticketOf(job)), "intentctl retry")
+		_, err := recovery.Receipt(t.Context(), r.log, job+"/ticket", "call")
+		held, isHeld := errors.AsType[*intentlog.HeldError](err)
+		require.True(t, isHeld, err)
+		resolution := intentlog.Resolution{Verdict: intentlog.Resend, By: "ada", Why: "it doesn't exist"}
+		require.NoError(t, recovery.Resolve(t.Context(), r.log, held.Hold.ID, resolution))
+	}
+	r.finish(jobs, ticketOf)
+}
+
+// releases runs one release of the wrapped worker after another, on the same log.
+type releases struct {
+	*tracker
+	t      *testing.T
+	gitea  *server
+	log    store.WorkerStore
+	target intentlog.Target // of the next release
+	worker *worker.Worker
+
+	faults       map[string]int // by job, the status with which a gateway answers its first request
+	isLookupDown bool
+}
+
+func newReleases(t *testing.T, s *server) *releases {
+	log, err := sqlitestore.Open(t.Context(), filepath.Join(t.TempDir(), "intents.db"), nil)
+	require.NoError(t, err)
+	t.Cleanup(func() { log.Close() })
+
+	r := &releases{tracker: s.newTracker(t, path.Base(t.Name())), t: t, gitea: s, log: log}
+	r.target = r.wrappedTarget()
+	r.target.Contract.Lookup = func(ctx context.Context, req receipt.Request) (*receipt.Receipt, error) {
+		if r.isLookupDown {
+			return nil, receipt.ReasonUnreachable
+		}
+		return r.fetchTicket(ctx, req)
+	}
+	return r
+}
+
+// start replaces the running release, and returns a function that delivers a message to the new one.
+func (r *releases) start() func(job string, ticket issue) error {
+	if r.worker != nil {
+		require.NoError(r.t, r.worker.Close())
+	}
+	w, err := worker.Open(r.t.Context(), r.log, &worker.Options{WorkerID: "filer", Targets: intentlog.Targets{"gitea": r.target}})
+	require.NoError(r.t, err)
+	r.t.Cleanup(func() { w.Close() })
+	r.worker = w
+
+	return func(job string, ticket issue) error {
+		transport := w.Wrap(gateway(r.faults[job]))
+		delete(r.faults, job)
+		client := &issueClient{url: r.target.Base + r.issuesPath(), token: r.token, http: &http.Client{Transport: transport}}
+		_, err := client.create(worker.WithID(r.t.Context(), job+"/ticket"), ticket)
+		return err
+	}
+}
+
+// finish starts the next release, delivers each job twice, and checks that it has one ticket.
+func (r *releases) finish(jobs []string, ticket func(job string) issue) {
+	deliver := r.start()
+	for _, job := range slices.Concat(jobs, jobs) {
+		require.NoError(r.t, deliver(job, ticket(job)), job)
+	}
+
+	tickets := r.gitea.tickets(r.t, r.repo)
+	require.Len(r.t, tickets, len(jobs))
+	for _, job := range jobs {
+		require.Len(r.t, tickets[job], 1, job)
+	}
+}
+
+// A gateway answers with its status, unless that is zero. Only a 429 keeps the request from Gitea.
+type gateway int
+
+func (g gateway) RoundTrip(req *http.Request) (*http.Response, error) {
+	if g != http.StatusTooManyRequests {
+		resp, err := http.DefaultTransport.RoundTrip(req)
+		if err != nil || g == 0 {
+			return resp, err
+		}
+		resp.Body.Close()
+	}
+	return &http.Response{StatusCode: int(g), Header: http.Header{}, Body: http.NoBody, Request: req}, nil
+}
+
 // redeliverUntil runs the wrapped worker without faults until isDone accepts the result of a run,
 // and returns the output of that run.
 func (tr *trial) redeliverUntil(isDone func(exit error) bool) string {
@@ -142,10 +273,7 @@ func runWrapped(ctx context.Context, t *tracker, address string, jobs []string) 
 	}
 	defer log.Close()
 
-	target := t.target()
-	target.Auth = nil // Lookups use the credentials of the call.
-	target.Contract.Lookup = t.fetchTicket
-	target.Contract.HTTP.ObjectIsResponse = func(receipt.Request, []byte) bool { return true }
+	target := t.wrappedTarget()
 	w, err := worker.Open(ctx, log, &worker.Options{WorkerID: "filer", Targets: intentlog.Targets{"gitea": target}})
 	if err != nil {
 		return err
@@ -158,8 +286,7 @@ func runWrapped(ctx context.Context, t *tracker, address string, jobs []string) 
 
 	var failures error
 	for _, job := range jobs {
-		id := job + "/ticket"
-		created, err := client.create(worker.WithID(ctx, id), issue{Title: "Follow up on " + job, Body: "Text\n\n" + marker(id+"/call")})
+		created, err := client.create(worker.WithID(ctx, job+"/ticket"), ticketOf(job))
 		if err != nil {
 			failures = errors.Join(failures, fmt.Errorf("%s: %w", job, err))
 			continue
@@ -167,6 +294,18 @@ func runWrapped(ctx context.Context, t *tracker, address string, jobs []string) 
 		fmt.Println(job, "has issue", created.Number)
 	}
 	return failures
+}
+
+func (t *tracker) wrappedTarget() intentlog.Target {
+	target := t.target()
+	target.Auth = nil // Lookups use the credentials of the call.
+	target.Contract.Lookup = t.fetchTicket
+	target.Contract.HTTP.ObjectIsResponse = func(receipt.Request, []byte) bool { return true }
+	return target
+}
+
+func ticketOf(job string) issue {
+	return issue{Title: "Follow up on " + job, Body: "Text\n\n" + marker(job+"/ticket/call")}
 }
 
 // fetchTicket is findTicket with the issue itself, which stands in for the lost response.
@@ -187,6 +326,8 @@ type issue struct {
 	Number int    `json:"number,omitzero"`
 	Title  string `json:"title"`
 	Body   string `json:"body"`
+
+	Assignee any `json:"assignee,omitzero"` // a login in a request, and a user in a response
 }
 
 // issueClient knows nothing of intentlog.
