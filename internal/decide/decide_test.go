@@ -293,6 +293,9 @@ func TestGolden(t *testing.T) {
 			return describe(Cancel(f, intentlog.Cancellation{Stop: true}))
 		}},
 		{"What follows after a stop", []column{{"log", []value{stopped}}, lookups, contracts, settings}, next},
+		{"What follows for a wrapped action, as its call and in recovery", []column{wrappedLogs, callers, wrappedLookups, wrappedContracts}, nextWrapped},
+		{"What InDoubt adds for a wrapped action, without a promise or a lookup", []column{wrappedLogs, callers, settings}, nextWrapped},
+		{"What follows for a wrapped action after its outcome", []column{endedWrappedLogs, callers, wrappedContracts}, nextWrapped},
 	} {
 		fmt.Fprintf(&b, "# %s\n", table.title)
 		w := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
@@ -318,36 +321,48 @@ func TestInvariants(t *testing.T) {
 	anyResponse := column{values: append([]value{{"none", func(*Facts, *history.Action) {}}}, responses.values...)}
 	targets := column{values: []value{unsent, {"no target", func(f *Facts, _ *history.Action) { f.NoTarget = errReset }}}}
 	anyLog := column{values: append([]value{stopped}, logs.values...)}
-	each(Facts{}, history.Action{}, []column{anyLog, anyResponse, lookups, expiries, contracts, settings, targets}, func(f Facts) string {
-		step := Next(f)
-		a := f.Action
-		holds := func(rule string, ok bool) {
-			if !ok {
-				t.Fatalf("%s: %+v for %+v, %+v", rule, step, f, *a)
-			}
+	for _, columns := range [][]column{
+		{anyLog, anyResponse, lookups, expiries, contracts, settings, targets},
+		{wrappedLogs, callers, anyResponse, wrappedLookups, expiries, wrappedContracts, settings},
+		{wrappedLogs, callers, lookups, expiries, contracts, settings, targets},
+		{endedWrappedLogs, callers, expiries, contracts, settings, targets},
+	} {
+		each(Facts{}, history.Action{}, columns, func(f Facts) string {
+			checkInvariants(t, f)
+			return ""
+		})
+	}
+}
+
+func checkInvariants(t *testing.T, f Facts) {
+	step := Next(f)
+	a := f.Action
+	holds := func(rule string, ok bool) {
+		if !ok {
+			t.Fatalf("%s: %+v for %+v, %+v", rule, step, f, *a)
 		}
-		hasReceipt := f.Response.Is(Confirmed) || f.Lookup.Is(Confirmed)
-		holds("only a receipt confirms", hasReceipt || step.Verb != Confirm)
-		holds("a receipt is always recorded", !hasReceipt || step.HasReceipt())
-		isContested := f.Response.Is(Rejected) || f.Response.Is(Pending) // the response is weighed first
-		holds("an uncontested receipt confirms", !hasReceipt || isContested || step.Verb == Confirm)
-		holds("a hold and a rejection have a reason", (step.Reason != "") == (step.Verb == Hold || step.Verb == Reject))
-		if step.Verb == Send || step.Resolve == history.Retry {
-			holds("nothing is sent after the expiry", !f.Expired())
-			holds("a stopped action is never sent", a.Stop == nil)
-			holds("a pending action is never sent", a.Accepted == "")
-		}
-		if step.Resolve == history.GiveUp && f.InDoubt == intentlog.AtLeastOnce {
-			holds("doubt alone never abandons", f.Expired() || reasons[step.Reason].refusal)
-		}
-		if step.Verb == Send && f.MayHaveArrived() {
-			promised := f.Terms.Repeatable || f.KeyLeft() > 0 || (f.Terms.Settles == time.Minute && f.Lookup.Is(Absent))
-			holds("doubt is no reason to retry", promised || a.Allowed)
-		}
-		if step.Verb == Reject && f.MayHaveArrived() {
-			holds("a rejection needs the service's word", f.Response.Is(Rejected) || f.Lookup.Is(Rejected) || f.Terms.Settles > 0)
-			holds("a rejection needs a promise for the other requests", f.requests() == 1 || f.Terms.KeyTTL > 0 || f.Terms.Settles > 0)
-		}
-		return ""
-	})
+	}
+	hasReceipt := f.Response.Is(Confirmed) || f.Lookup.Is(Confirmed)
+	holds("only a receipt confirms", hasReceipt || step.Verb != Confirm)
+	holds("a receipt is always recorded", !hasReceipt || step.HasReceipt())
+	isContested := f.Response.Is(Rejected) || f.Response.Is(Pending) // the response is weighed first
+	holds("an uncontested receipt confirms", !hasReceipt || isContested || step.Verb == Confirm)
+	holds("a hold and a rejection have a reason", (step.Reason != "") == (step.Verb == Hold || step.Verb == Reject))
+	if step.Verb == Send || step.Resolve == history.Retry {
+		holds("nothing is sent after the expiry", !f.Expired())
+		holds("a stopped action is never sent", a.Stop == nil)
+		holds("a pending action is never sent", a.Accepted == "")
+	}
+	if step.Resolve == history.GiveUp && f.InDoubt == intentlog.AtLeastOnce {
+		holds("doubt alone never abandons", f.Expired() || reasons[step.Reason].refusal)
+	}
+	if step.Verb == Send && f.MayHaveArrived() {
+		promised := f.Terms.Repeatable || f.KeyLeft() > 0 || (f.Terms.Settles == time.Minute && f.Lookup.Is(Absent))
+		holds("doubt is no reason to retry", promised || a.Allowed)
+	}
+	if step.Verb == Reject && f.MayHaveArrived() {
+		holds("a rejection needs the service's word", f.Response.Is(Rejected) || f.Lookup.Is(Rejected) || f.Terms.Settles > 0)
+		holds("a rejection needs a promise for the other requests", f.requests() == 1 || f.Terms.KeyTTL > 0 || f.Terms.Settles > 0)
+	}
+	checkWrapped(f, step, holds)
 }
