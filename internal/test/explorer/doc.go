@@ -28,6 +28,12 @@
 //   - Two requests were sent, and each failed separately.
 //   - An object is reported as returned, and only afterward as paid.
 //
+// TestExploreWrapped is a second, smaller search, for an action of Worker.Wrap. Its calls go
+// through the real transport, have one of two bodies, and may replace the recorded request and
+// overtake each other. Its service has no pending objects or webhooks, but may take effect despite
+// a 4xx, and its lookup searches by contents. The setups with a lookup or overlapping calls are
+// explored for eight steps, or twelve with -long, and the others in full.
+//
 // The package contains only tests:
 //
 //   - setups_test.go chooses the contracts and options to explore.
@@ -35,6 +41,7 @@
 //   - library_test.go runs the engine on a log in memory.
 //   - rules_test.go checks what must be true after every step.
 //   - explorer_test.go is the search.
+//   - wrapped_test.go and the other wrapped_*_test.go do the same for a wrapped action.
 //
 // docs/contributing/testing.md lists what the model leaves out.
 package explorer

@@ -19,7 +19,8 @@ import (
 	"github.com/intentlog/intentlog/store"
 )
 
-const jobID, actionName = "order", "pay"
+// The action has the name that Worker.Wrap would give it, so that the searches can share code.
+const jobID, actionName = "order", "call"
 
 // The limits are far apart, so that the engine's own waits never cross one.
 const (

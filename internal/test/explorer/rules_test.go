@@ -228,6 +228,11 @@ func (s *step) progress() string {
 
 // hasExit reports whether an operator can end the job, even if the service never answers again.
 func (s setup) hasExit(m moment, job history.Job) (bool, error) {
+	return s.hasExitWith(m, job, s.playUnanswered)
+}
+
+// hasExitWith is like hasExit. check runs a call that the service doesn't answer.
+func (s setup) hasExitWith(m moment, job history.Job, check func(moment) moment) (bool, error) {
 	const patience = 6
 	for range patience {
 		var err error
@@ -248,7 +253,7 @@ func (s setup) hasExit(m moment, job history.Job) (bool, error) {
 			m = s.intervene(m, move{op: opPause, pause: noPause}).moment
 		default:
 			m.now = m.now.Add(longTick.duration())
-			m = s.playUnanswered(m)
+			m = check(m)
 		}
 	}
 	return false, nil
