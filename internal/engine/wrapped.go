@@ -18,7 +18,7 @@ import (
 
 // comparison says how the request of a wrapped call relates to the record.
 type comparison struct {
-	differs      bool // in content, which only Target.Equivalent has accepted
+	differs      bool // in content, so that the call is a replacement, or only equivalent
 	otherBytes   bool
 	otherHeaders bool
 	// otherConditions reports that a header such as If-Match has changed.
@@ -37,7 +37,7 @@ func (s *resolver) compareCall() {
 	own := s.want.AsSent().Header
 	hasChanged := func(name string) bool { return !slices.Equal(recorded[name], own[name]) }
 	s.call = comparison{
-		differs:         s.req.Diff(s.want.Intent) != "",
+		differs:         s.replacement != nil || s.req.Diff(s.want.Intent) != "",
 		otherBytes:      !bytes.Equal(s.req.Payload, s.want.Payload),
 		otherHeaders:    !maps.EqualFunc(recorded, own, slices.Equal),
 		otherConditions: slices.ContainsFunc([]string{"If-Match", "If-None-Match", "If-Unmodified-Since"}, hasChanged),
