@@ -121,25 +121,34 @@ func removalAdvice(a *history.Action) string {
 	switch {
 	case !a.Status.Open():
 	case a.MayHaveArrived():
-		steps += `end it with "intentctl reject ` + a.ID + `", `
+		steps += "end it with " + command("reject", a) + ", "
 	default:
-		steps += `end it with "intentctl cancel ` + a.ID + `", `
+		steps += "end it with " + command("cancel", a) + ", "
 	}
-	return steps + `remove this one job with "intentctl delete ` + job + `", and call again`
+	return steps + `remove this one job a minute later with "intentctl delete ` + job + ` --yes", and call again`
+}
+
+// command returns the command for a decision about an action. It names the hold if there is one,
+// because intentctl accepts an action's ID only until its first decision.
+func command(decision string, a *history.Action) string {
+	id := a.ID
+	if a.CurrentHold() != nil {
+		id = a.HoldID
+	}
+	return `"intentctl ` + decision + " " + id + ` --by NAME --why TEXT"`
 }
 
 // remedyForRefusal is the remedy for a write that is held after a 4xx. It doesn't offer Ignoring,
 // which would replay that 4xx.
 func remedyForRefusal(a *history.Action) string {
-	retry := `run "intentctl retry ` + a.ID + `", so that the next call replaces it`
 	left := decide.Facts{Action: a, Terms: a.KnownTerms(), Now: time.Now()}.KeyLeft()
 	if left <= 0 {
-		return "check that it had no effect, and " + retry
+		return "check that it had no effect, and run " + command("retry", a) + ", so that the next call replaces it"
 	}
 
-	advice := `it can't be replaced while its idempotency key is valid; check that it had no effect, run "intentctl reject ` + a.ID + `", and ` + newIDAdvice
+	advice := "it can't be replaced while its idempotency key is valid; check that it had no effect, run " + command("reject", a) + ", and " + newIDAdvice
 	if left == receipt.Forever {
 		return advice
 	}
-	return advice + "; or wait until " + time.Now().Add(left+time.Second).UTC().Format(time.RFC3339) + ", and then " + retry
+	return advice + "; or wait until " + time.Now().Add(left+time.Second).UTC().Format(time.RFC3339) + ", after which a retry lets the next call replace it"
 }

@@ -63,7 +63,7 @@ func TestMismatchAfterARefusal(t *testing.T) {
 		w.next(respond(422, ""))
 		w.deliver()
 		w.deliverCorrected()
-		w.requireMismatch([]string{"check that it had no effect", "intentctl retry " + job + "/call"}, "Ignoring", "Equivalent", "reject")
+		w.requireMismatch([]string{"check that it had no effect", "intentctl retry " + w.hold().ID}, "Ignoring", "Equivalent", "reject")
 
 		w.resolve(intentlog.Resend, nil)
 		require.Equal(w, first, w.deliverCorrected())
@@ -82,6 +82,8 @@ func TestMismatchAfterARefusalUnderAKey(t *testing.T) {
 		until, err := time.Parse(time.RFC3339, regexp.MustCompile(`wait until (\S+),`).FindStringSubmatch(w.lastErr().Error())[1])
 		require.NoError(w, err)
 		time.Sleep(time.Until(until))
+		w.deliverCorrected()
+		w.requireMismatch([]string{"intentctl retry " + w.hold().ID})
 		w.resolve(intentlog.Resend, nil)
 		require.Equal(w, first, w.deliverCorrected())
 	})
@@ -142,7 +144,7 @@ func TestMismatchOfThePath(t *testing.T) {
 		w.next(respond(404, ""))
 		w.post(w.id(), deskURL+"/issues/0/comments", ticket)
 		w.post(w.id(), deskURL+"/issues/7/comments", ticket)
-		w.requireMismatch([]string{"HTTP.NoEffect", "intentctl reject " + job + "/call", `intentctl delete ` + job + `"`}, "Ignoring", "Equivalent")
+		w.requireMismatch([]string{"HTTP.NoEffect", "intentctl reject " + w.hold().ID, "intentctl delete " + job + " --yes"}, "Ignoring", "Equivalent")
 
 		w.resolve(intentlog.Reject, nil)
 		w.post(w.id(), deskURL+"/issues/7/comments", ticket)
