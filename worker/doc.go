@@ -13,7 +13,7 @@
 //
 // # Entry points
 //
-//   - [Worker.Wrap] and [WithID] protect the writes of an existing client, and leave its code alone.
+//   - [Worker.Wrap], [WithID] and [WithTarget] protect the writes of an existing client.
 //   - [Worker.Do] performs one action, and [Worker.Enqueue] leaves it for Run to perform.
 //   - [Worker.Call] performs one action through an existing SDK.
 //   - [Worker.Job] runs a function with several actions, which can be resumed after a crash.

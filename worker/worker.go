@@ -34,6 +34,7 @@ type Options struct {
 	// over the requests of other programs that share the log. Its context ends after 10 seconds.
 	//
 	// The log records only the target's name, never its URL, so a Base may contain a secret path.
+	// [Worker.Wrap] uses such a target only if [WithTarget] names it.
 	FindTarget func(ctx context.Context, target string) (intentlog.Target, error)
 
 	// WorkerID identifies this worker, so that after a restart it can recover the jobs of its

@@ -20,6 +20,7 @@ type Request struct {
 	Name            string
 	history.Request                  // Action, Terms and Trace are set by the engine
 	Client          *httpcall.Client // the SDK that waits for the response; may be nil
+	Service         *Service         // that of the target, if the caller has found it already; may be nil
 	Invalid         error            // why the SDK's request can't be recorded; wraps [intent.ErrInvalid]
 	// IsSDKRetry reports that the service has already responded to the SDK within this Worker.Call.
 	// The SDK follows its own backoff then, so the target's Retry-After and breaker don't apply.

@@ -84,7 +84,11 @@ func (e *Engine) afterShutdown(ctx context.Context, action string, out Outcome, 
 func (j *journal) do(ctx context.Context, want *Request) (Outcome, error) {
 	want.Action = ids.Action(j.job, want.Name)
 	j.isImpatient = want.Client.IsWrapped()
-	svc, noTarget := j.engine.Service(ctx, want.Target)
+	svc := want.Service
+	var noTarget error
+	if svc == nil {
+		svc, noTarget = j.engine.Service(ctx, want.Target)
+	}
 	request, invalid := j.engine.requestEvent(ctx, svc, want)
 	invalid = cmp.Or(invalid, noTarget)
 	if needsRead(want, invalid) {

@@ -54,8 +54,10 @@ func WithID(ctx context.Context, text string) context.Context {
 	return context.WithValue(ctx, idKey{}, id)
 }
 
-// withoutID hides the ID of a context.
-func withoutID(ctx context.Context) context.Context { return context.WithValue(ctx, idKey{}, nil) }
+// withoutID hides the ID of a context, and the target that belongs to it.
+func withoutID(ctx context.Context) context.Context {
+	return context.WithValue(context.WithValue(ctx, idKey{}, nil), targetKey{}, nil)
+}
 
 func (id *actionID) action() string { return ids.Action(id.job, actionName) }
 
@@ -76,7 +78,8 @@ func (id *actionID) acquire(ctx context.Context) error {
 }
 
 // perform sends a write as the action of its ID, and returns the response for the program.
-func (w *Wrapper) perform(req *http.Request, id *actionID, s *httpcall.Service) (*http.Response, error) {
+func (w *Wrapper) perform(req *http.Request, id *actionID, to target) (*http.Response, error) {
+	s := to.service.HTTP
 	body, invalid := httpcall.BufferBody(req)
 	if invalid != nil && !errors.Is(invalid, intent.ErrInvalid) {
 		return nil, invalid // The context ended before the body did.
@@ -91,8 +94,8 @@ func (w *Wrapper) perform(req *http.Request, id *actionID, s *httpcall.Service) 
 	client.Transport = w.transportForActions()
 	client.Wrapped = true
 
-	want := engine.Request{Name: actionName, Request: s.SaveWrapped(req, body, path), Client: client, Invalid: invalid}
-	want.Target = w.Targets[s]
+	want := engine.Request{Name: actionName, Request: s.SaveWrapped(req, body, path), Client: client, Invalid: invalid, Service: to.service}
+	want.Target = to.name
 	if invalid == nil {
 		want.Invalid = refusePassword(req.Header, want.Payload)
 	}

@@ -83,7 +83,11 @@ func (t *Transport) route(req *http.Request) (*http.Response, error) {
 	req.Method = cmp.Or(req.Method, http.MethodGet)
 
 	call, _ := req.Context().Value(callKey{}).(*Call)
-	owners := t.ownersOf(req.URL, call)
+	var preferred *httpcall.Service
+	if call != nil {
+		preferred = call.Service
+	}
+	owners := t.ownersOf(req.URL, preferred)
 	if httpcall.Signing(req.Context()) {
 		httpcall.MakeInterruptible(req)
 		return transportOf(owners).RoundTrip(req) // Target.Auth is fetching a token.
@@ -134,11 +138,12 @@ func (t *Transport) forward(req *http.Request, send func(*http.Request) (*http.R
 }
 
 // ownersOf returns the services that a URL belongs to: those with the longest Base that it is
-// under. If the call's service is one of them, it returns only that one. call may be nil.
-func (t *Transport) ownersOf(u *url.URL, call *Call) []*httpcall.Service {
+// under. If the preferred service is one of them, it returns only that one. preferred may be nil, and
+// needn't be among t.Services.
+func (t *Transport) ownersOf(u *url.URL, preferred *httpcall.Service) []*httpcall.Service {
 	candidates := t.Services
-	if call != nil {
-		candidates = append(slices.Clip(candidates), call.Service)
+	if preferred != nil {
+		candidates = append(slices.Clip(candidates), preferred)
 	}
 
 	var owners []*httpcall.Service
@@ -155,8 +160,8 @@ func (t *Transport) ownersOf(u *url.URL, call *Call) []*httpcall.Service {
 		owners = append(owners, s)
 	}
 
-	if call != nil && slices.Contains(owners, call.Service) {
-		return []*httpcall.Service{call.Service}
+	if slices.Contains(owners, preferred) {
+		return []*httpcall.Service{preferred}
 	}
 	return owners
 }

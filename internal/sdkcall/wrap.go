@@ -8,10 +8,8 @@ import (
 	"maps"
 	"net/http"
 	"slices"
-	"strings"
 	"sync"
 
-	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/engine"
 	"github.com/intentlog/intentlog/internal/httpbody"
@@ -21,9 +19,11 @@ import (
 
 // Wrapper is the transport of Worker.Wrap. Set the exported fields before its first request.
 type Wrapper struct {
-	Next    http.RoundTripper            // nil for http.DefaultTransport
-	Targets map[*httpcall.Service]string // the names of the worker's targets that use HTTP
+	Next    http.RoundTripper          // nil for http.DefaultTransport
+	Targets map[string]*engine.Service // those of Options.Targets
 
+	// Find returns the service of any target, for [WithTarget].
+	Find func(ctx context.Context, target string) (*engine.Service, error)
 	// Perform performs the one action of a job, like the field of [Call].
 	Perform func(ctx context.Context, job string, want engine.Request) (engine.Outcome, error)
 	// Go calls a function in another goroutine.
@@ -34,14 +34,22 @@ type Wrapper struct {
 	// of its path.
 	GuessedLogin func(ctx context.Context, host, segment string)
 
-	next   http.RoundTripper // Next, or else a [fallback]
-	client Transport         // for the requests of a Call
-	warned sync.Map          // the services that Unprotected was called for
+	targets map[*httpcall.Service]target // those of Targets that use HTTP
+	next    http.RoundTripper            // Next, or else a [fallback]
+	client  Transport                    // for the requests of a Call
+	warned  sync.Map                     // the services that Unprotected was called for
 }
 
 // Init must be called once the fields are set.
 func (w *Wrapper) Init() *Wrapper {
-	w.client = Transport{Services: slices.Collect(maps.Keys(w.Targets)), wrapper: w}
+	w.targets = map[*httpcall.Service]target{}
+	for name, service := range w.Targets {
+		if service.HTTP != nil {
+			w.targets[service.HTTP] = target{name, service}
+		}
+	}
+
+	w.client = Transport{Services: slices.Collect(maps.Keys(w.targets)), wrapper: w}
 	w.next = w.Next
 	if w.Next == nil {
 		w.next = &fallback{wrapper: w, original: http.DefaultTransport}
@@ -65,32 +73,51 @@ func (w *Wrapper) RoundTrip(req *http.Request) (*http.Response, error) {
 		return w.next.RoundTrip(req)
 	}
 
-	owners := w.client.ownersOf(req.URL, nil)
 	if id == nil {
-		w.noteUnprotected(req, owners)
+		w.noteUnprotected(req, w.client.ownersOf(req.URL, nil))
 		return w.next.RoundTrip(req)
 	}
 
-	req = req.WithContext(ctx) // A RoundTripper must not modify its request, and peekForm does.
-	r, err := classifiable(req)
+	r, err := classifiable(req.WithContext(ctx)) // A RoundTripper must not modify its request, and peekForm does.
 	switch {
 	case err != nil:
 		return nil, err
-	case r.isKnownLogin() || r.hasNoEffectAtAll(owners):
-		return w.next.RoundTrip(req)
+	case r.isKnownLogin():
+		return w.next.RoundTrip(r.Request)
 	}
-	if segment := r.guessLogin(owners); segment != "" {
-		w.GuessedLogin(ctx, req.URL.Host, segment)
-		return w.next.RoundTrip(req)
-	}
+	return w.route(r, id)
+}
 
-	if err := cmp.Or(id.invalid, w.checkOwners(req, owners, id)); err != nil {
+// route forwards, refuses or performs a write under an ID, according to its target.
+func (w *Wrapper) route(r request, id *actionID) (*http.Response, error) {
+	req := r.Request
+	refuse := func(err error) (*http.Response, error) {
 		if req.Body != nil {
 			_ = req.Body.Close()
 		}
-		return nil, err
+		return nil, cmp.Or(id.invalid, fmt.Errorf("action %q: %w", id.action(), err))
 	}
-	return w.perform(req, id, owners[0])
+
+	// Without the named target's Base, a write at a URL such as /session would pass for a login.
+	named, err := w.namedTarget(req.Context())
+	if err != nil {
+		return refuse(err)
+	}
+
+	owners := w.ownersOf(req, named)
+	if r.hasNoEffectAtAll(owners) {
+		return w.next.RoundTrip(req)
+	}
+	if segment := r.guessLogin(owners); segment != "" {
+		w.GuessedLogin(req.Context(), req.URL.Host, segment)
+		return w.next.RoundTrip(req)
+	}
+
+	to, err := w.targetOf(req, owners, named)
+	if err != nil || id.invalid != nil {
+		return refuse(err)
+	}
+	return w.perform(req, id, to)
 }
 
 // noteUnprotected reports a write without an ID, unless it has no effect. It leaves the body alone.
@@ -106,7 +133,7 @@ func (w *Wrapper) noteUnprotected(req *http.Request, owners []*httpcall.Service)
 	if !r.isKnownLogin() && !r.hasNoEffectAtAll(owners) {
 		for _, s := range owners {
 			w.warned.Store(s, true)
-			w.Unprotected(req.Context(), w.Targets[s])
+			w.Unprotected(req.Context(), w.targets[s].name)
 		}
 	}
 }
@@ -129,26 +156,6 @@ func copyOfForm(req *http.Request) pattern.Form {
 
 	form, _ := io.ReadAll(io.LimitReader(body, intent.MaxPayload+1)) // At worst, there is a needless warning.
 	return formOf(req.Header, form)
-}
-
-// checkOwners returns an error unless a write belongs to exactly one target.
-func (w *Wrapper) checkOwners(req *http.Request, owners []*httpcall.Service, id *actionID) error {
-	if len(owners) == 1 {
-		return nil
-	}
-
-	// The path may be a secret, as in a webhook's URL.
-	problem := "is under the Base of no target; add one to Options.Targets, or make the request without the ID; " +
-		"if it is a login that has inherited the ID, its target's contract must list it in HTTP.NoEffect, or its token is recorded in place of your write"
-	if len(owners) > 1 {
-		var names []string
-		for _, s := range owners {
-			names = append(names, fmt.Sprintf("%q", w.Targets[s]))
-		}
-		slices.Sort(names)
-		problem = fmt.Sprintf("is under the Base of the targets %s alike; keep only one of them, or use Worker.Call, which names its target", strings.Join(names, ", "))
-	}
-	return fmt.Errorf("action %q: %w: %s to %s://%s %s", id.action(), intentlog.ErrUnknownTarget, req.Method, req.URL.Scheme, req.URL.Host, problem)
 }
 
 // transportForActions returns the transport that sends the actions, or nil for the target's. w may be

@@ -27,15 +27,17 @@ const (
 // sends it if its backend dies after doing the work.
 func isAboveGoAway(err error) bool {
 	return hasText(err, func(text string) bool {
-		return text == goAwayGraceful || text == goAwayWithBody || strings.HasPrefix(text, goAwayFirst)
+		return isGraceful(text) || strings.HasPrefix(text, goAwayFirst)
 	})
 }
 
 // IsRetired reports whether the error of an unsent request comes from a graceful GOAWAY, with which
 // a healthy server ends a connection after some number of requests.
 func IsRetired(err error) bool {
-	return gotNoStream(err) || hasText(err, func(text string) bool { return text == goAwayGraceful || text == goAwayWithBody })
+	return gotNoStream(err) || hasText(err, isGraceful)
 }
+
+func isGraceful(text string) bool { return text == goAwayGraceful || text == goAwayWithBody }
 
 // gotNoStream reports whether err is how net/http gives up if a connection is retired just before
 // it opens the request's stream. That attempt has ended by then, and has closed the body, which

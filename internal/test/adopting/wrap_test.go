@@ -1,7 +1,6 @@
 package adopting
 
 import (
-	"context"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -106,15 +105,6 @@ func TestWrapRefusesAtFirstCall(t *testing.T) {
 			}
 		})
 	}
-}
-
-func TestWrapIgnoresFindTarget(t *testing.T) {
-	c := newWrappedClient(t, receipt.Contract{}, http.StatusOK)
-	find := func(context.Context, string) (intentlog.Target, error) { return intentlog.Target{Base: c.url}, nil }
-	c.client.Transport = intenttest.Open(t, &worker.Options{FindTarget: find}).Wrap(nil)
-
-	require.ErrorIs(t, c.post("order-1/ticket", "/tickets", `{}`), intentlog.ErrUnknownTarget)
-	require.Empty(t, c.requests())
 }
 
 func TestWrapCompares(t *testing.T) {

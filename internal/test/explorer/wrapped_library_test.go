@@ -15,7 +15,6 @@ import (
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/engine"
 	"github.com/intentlog/intentlog/internal/history"
-	"github.com/intentlog/intentlog/internal/httpcall"
 	"github.com/intentlog/intentlog/internal/sdkcall"
 	"github.com/intentlog/intentlog/receipt"
 )
@@ -182,7 +181,7 @@ func (p *player) post(ctx context.Context, svc *engine.Service, w write) verdict
 	var running sync.WaitGroup
 	wrapper := &sdkcall.Wrapper{
 		Next:    p,
-		Targets: map[*httpcall.Service]string{svc.HTTP: "bank"},
+		Targets: map[string]*engine.Service{"bank": svc},
 		Go:      func(_ context.Context, fn func()) { running.Go(fn) },
 		Perform: func(ctx context.Context, job string, want engine.Request) (_ engine.Outcome, err error) {
 			out, err = p.engine(p.log, svc).Do(ctx, job, want)

@@ -48,6 +48,22 @@ func TestMismatchAfterAnEffect(t *testing.T) {
 	}
 }
 
+func TestReleaseThatAddsFields(t *testing.T) {
+	var target intentlog.Target
+	target.Equivalent = intentlog.Ignoring("labels", "meta.sent_at")
+
+	const added = `{"labels":["new"],"meta":{"sent_at":2}}`
+	w := run(t, target, true, func(w *world) {
+		w.next(succeed, respond(429, ""))
+		for _, body := range []string{"{}", added} {
+			w.post(w.order(1), deskURL+"/tickets", body)
+			w.post(w.order(2), deskURL+"/tickets", body)
+		}
+	})
+	require.Equal(t, []string{first, "429", first, second}, w.seen)
+	require.Equal(t, []string{"{}", added}, bodies(w.tickets))
+}
+
 func TestMismatchNamesEightFields(t *testing.T) {
 	run(t, intentlog.Target{}, true, func(w *world) {
 		w.post(w.id(), deskURL+"/tickets", "{}")
