@@ -11,7 +11,8 @@
 //
 // To protect a program that you already have, wrap its HTTP client with
 // [github.com/intentlog/intentlog/worker.Worker.Wrap], and give each write an ID with
-// [github.com/intentlog/intentlog/worker.WithID]. The rest of its code stays as it is.
+// [github.com/intentlog/intentlog/worker.WithID]. Recovery never sends a wrapped write, so your
+// queue must redeliver its message after an error.
 //
 // The example calls the parts, and [github.com/intentlog/intentlog/recovery.Run] keeps recovering
 // for as long as your program runs. For rate limits, SDKs and jobs of several steps, use a Worker
@@ -44,8 +45,9 @@
 // of an effect. A hold is an action that is set aside, because it isn't safe or possible to continue.
 // An action is open until it has a final outcome, so held and pending actions are open too.
 //
-// By default, the service receives the action's ID, order-1729/charge, as the idempotency key. A
-// job's actions run one at a time: the next one isn't sent until the previous one has an outcome.
+// By default, the service receives the action's ID, order-1729/charge, as the idempotency key (with
+// Worker.Wrap, only if the contract uses keys). A job's actions run one at a time: the next one
+// isn't sent until the previous one has an outcome.
 //
 // A job ID must be unique in the log, whatever its actions' targets, so if you have tenants,
 // include the tenant, as in acme/order-1729. Otherwise one tenant can get another's outcome, or
@@ -61,7 +63,7 @@
 // safe to try again under a new name. [receipt.ErrPending] means that the service has accepted the
 // request and will report the result later. After any other error the outcome may be unknown: call
 // again with the same names. Recovery also continues the action, but only if it was recorded before
-// the error. [IsPermanent] reports whether calling again is pointless.
+// the error, and isn't wrapped. [IsPermanent] reports whether calling again is pointless.
 //
 // [guides]: https://github.com/intentlog/intentlog/blob/main/README.md#guides
 package intentlog

@@ -29,7 +29,7 @@ var (
 	// http.Request that doesn't match its claim, and the action then stays open.
 	//
 	// A call through Worker.Wrap gets it only if it can't replace the recorded request. The error
-	// says what has become of that one, and what to do.
+	// says what to do.
 	//
 	// If the targets differ, or a header that names an account, two tenants may be using the same
 	// ID. Receipt and Cancel would then act on the other tenant's action. Put the tenant in the job
@@ -123,9 +123,9 @@ var (
 //
 // After a permanent error, a queue consumer should acknowledge or dead-letter the message, unless
 // the error is also a HeldError or a PendingError. After any other error the queue should redeliver
-// the message after a delay, however many attempts that takes. Recovery still sends a recorded
-// request if its message is dropped, but nothing performs the rest of the job. To stop earlier,
-// cancel the action first. See the [queue example].
+// the message after a delay, however many attempts that takes. If the message is dropped, a write
+// of Worker.Wrap is never sent. Recovery still sends any other recorded request, but nothing
+// performs the rest of the job. To stop earlier, cancel the action first. See the [queue example].
 //
 // A permanent error doesn't mean that the action had no effect: [receipt.ErrNoBody] is permanent
 // too. To find that out, test for ErrNoEffect.

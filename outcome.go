@@ -83,8 +83,8 @@ func (h Hold) LogValue() slog.Value {
 //
 // Don't retry under another name, because the request could then take effect twice. That is true
 // even if MayHaveArrived is false: no request has been processed so far, but recovery will send one
-// unless you withdraw it with recovery.Cancel or Worker.Cancel. Only for an action of Worker.Wrap,
-// that is left to the next call with its ID.
+// unless you withdraw it with recovery.Cancel or Worker.Cancel. Recovery never sends a write of
+// Worker.Wrap, so keep its message and call again.
 //
 // Use [errors.AsType] to get at the fields. To test for a reason, compare the Reason field;
 // errors.Is doesn't match it.

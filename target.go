@@ -50,10 +50,9 @@ type Target struct {
 	//
 	// A request through Worker.Wrap keeps its own credentials, and Auth serves only its lookups.
 	//
-	// With Worker.Call, Auth replaces the SDK's credential in the action's request, but the SDK's
-	// unrecorded requests, such as reads, keep their own Authorization header. So give the SDK and
-	// Auth the same credential. If that differs between tenants, give each tenant its own target.
-	// See https://github.com/intentlog/intentlog/blob/main/docs/clients.md#credentials.
+	// With Worker.Call, give the SDK and Auth the same credential, or reads and writes can reach
+	// different accounts. See
+	// https://github.com/intentlog/intentlog/blob/main/docs/clients.md#credentials.
 	Auth func(*http.Request) error
 	// Ready is called before each request of an action, and an error keeps that request from being
 	// sent. It isn't called for lookups or an SDK's unrecorded requests. Without Ready, every
@@ -61,8 +60,8 @@ type Target struct {
 	// review. Use [HealthCheck] or your own function. Defaults to no check.
 	//
 	// After a panic or any error, even [receipt.ErrRejected], the action is held as
-	// [receipt.ReasonUnreachable] until recovery sends it, and the hold's Message records the
-	// error's text. That uses up neither an operator's retry nor a resend of [AtLeastOnce].
+	// [receipt.ReasonUnreachable] until it is sent, and the hold's Message records the error's
+	// text. That uses up neither an operator's retry nor a resend of [AtLeastOnce].
 	//
 	// Ready must be safe for concurrent use, and gets at most 10 seconds. If the process crashes or
 	// the log goes down meanwhile, the request may count as sent, unless the check is that of
@@ -75,9 +74,8 @@ type Target struct {
 	// Defaults to http.DefaultTransport, which is read for each request. Claim.Do uses your client
 	// instead.
 	//
-	// Like Auth, Transport must not choose the account from the caller's context, which a retry or
-	// a lookup by Run doesn't have. Put the account in a header of the intent, or leave this field
-	// nil and pass your transport to Worker.Wrap.
+	// Like Auth, Transport must not choose the account from the caller's context. It takes the
+	// place of the transport passed to Worker.Wrap, for recorded writes and lookups.
 	//
 	// http.DefaultTransport keeps only two idle connections to a host. Once it has discarded one,
 	// that host's requests go through a clone that keeps up to 128, but only for half a second,
@@ -115,8 +113,8 @@ type Target struct {
 	Send func(context.Context, receipt.Request) (*receipt.Receipt, error)
 	// Equivalent reports whether a request means the same as the one recorded under its name,
 	// although their bytes differ, which would otherwise cause [ErrMismatch]. Use [Ignoring] for
-	// fields that vary, or that a release has added. It is the recorded bytes that are sent, unless a
-	// call through Worker.Wrap replaces a request that had no effect. Defaults to requiring equal
+	// fields that vary, or that a release has added. It is the recorded bytes that are sent, unless
+	// a call through Worker.Wrap replaces a request that had no effect. Defaults to requiring equal
 	// requests.
 	//
 	// Your own function is also called if the targets or the headers differ, so compare the targets
@@ -141,7 +139,7 @@ type Target struct {
 	// use half of its limit. Defaults to no limit.
 	//
 	// Requests are evenly spaced. A call that would have to wait long leaves its request to
-	// Worker.Run. To send thousands, see
+	// Worker.Run, or with Worker.Wrap, to your next call. To send thousands, see
 	// https://github.com/intentlog/intentlog/blob/main/docs/rate-limits.md#sending-a-large-batch.
 	PerSecond float64
 	// BreakerThreshold (Worker only) is the number of consecutive failures that open the circuit
@@ -192,6 +190,7 @@ type InDoubt uint8
 // that expires sooner gets fewer resends. Meanwhile, calls return a [HeldError] whose AutoResolves
 // is true, and the job's next action waits and may expire, so give each independent effect its own
 // job. Worker.Run does the resending, so set Target.Auth even if your SDK has its own credentials.
+// With Worker.Wrap, only your next call resends, so keep the message.
 //
 // If the contract has a Lookup, the worker calls it first. It waits a short while for a late
 // request to turn up, and longer for a lookup that is down or throttled, but resends if it still
@@ -226,8 +225,7 @@ const AtMostOnce InDoubt = 2
 // Never name a field that tells two writes apart, such as an amount or a recipient. If an ID is
 // reused by mistake, the second write would get the first one's outcome, and never be sent.
 //
-// Outside of Worker.Wrap, it is always the recorded body that is sent, so Ignoring can't correct a
-// request. A wrapped call sends its own only if the recorded request had no effect.
+// Ignoring can't correct a request, because it doesn't change which body is sent.
 func Ignoring(fields ...string) func(saved, now intent.Intent) bool {
 	fields = slices.Clone(fields)
 	return func(saved, now intent.Intent) bool {

@@ -20,7 +20,7 @@ import (
 // Run sends enqueued actions, recovers the actions that a crash or a lost response left open, polls
 // pending actions, and takes over the jobs of workers that have died. It also deletes old jobs and
 // calls Options.OnHold. Each target's enqueued actions are sent roughly in order, and its retries
-// don't wait for them.
+// don't wait for them. It never sends a write of [Worker.Wrap].
 //
 // A held action is checked again at growing intervals: up to a few minutes while the service is
 // unreachable, and up to several hours for other reasons. If an action needs an operator's

@@ -33,8 +33,8 @@ type Options struct {
 	// database. It must return [intentlog.ErrUnknownTarget] for any other name, or the worker takes
 	// over the requests of other programs that share the log. Its context ends after 10 seconds.
 	//
-	// The log records only the target's name, never its URL, so a Base may contain a secret path.
-	// [Worker.Wrap] uses such a target only if [WithTarget] names it.
+	// The log records only the target's name, so a Base may contain a secret path. [Worker.Wrap]
+	// uses such a target only if [WithTarget] names it.
 	FindTarget func(ctx context.Context, target string) (intentlog.Target, error)
 
 	// WorkerID identifies this worker, so that after a restart it can recover the jobs of its
@@ -43,11 +43,9 @@ type Options struct {
 	// environment variable POD_NAME followed by the executable's name, as in "shop-0/server", or
 	// to the host name if POD_NAME isn't set.
 	//
-	// On PostgreSQL and Fluss, a worker assumes that another process with the same ID is its
-	// crashed predecessor, and may take over a request that is still in flight. So set WorkerID if
-	// one pod runs two workers whose executables have the same name. A host name isn't trusted in
-	// that way, and a restarted worker that uses it waits for TakeoverAfter. Processes that share a
-	// SQLite log may share an ID, because file locks tell them apart.
+	// On PostgreSQL and Fluss, a worker takes another process with the same ID for its crashed
+	// predecessor, so set WorkerID if one pod runs the same executable twice. See
+	// https://github.com/intentlog/intentlog/blob/main/docs/deployment.md#worker-ids.
 	WorkerID string
 	// TakeoverAfter is how long another worker must go without a heartbeat before this worker takes
 	// over its jobs. It must be at least a second, and defaults to 1 minute.
@@ -70,9 +68,9 @@ type Options struct {
 	// [Worker.DeleteJobs].
 	//
 	// Once a job is deleted, a call with its ID starts a new job with new effects. So choose a
-	// value at least a minute longer than the time in which your queue can redeliver a message, and
-	// longer than the KeyTTL of every target. The worker logs a warning if it finds a longer
-	// KeyTTL.
+	// value at least a minute longer than the time in which a message can come again, even as a
+	// dead letter or after a review, and longer than the KeyTTL of every target. The worker logs a
+	// warning if it finds a longer KeyTTL.
 	//
 	// On PostgreSQL, the worker's role needs the DELETE privilege. A Fluss log has its own
 	// retention, which applies even if this field is zero, and [Open] refuses a different value.

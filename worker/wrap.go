@@ -29,26 +29,23 @@ import (
 // refused with [intentlog.ErrUnknownTarget]. A body that appears to hold a password is refused too,
 // with [intent.ErrInvalid].
 //
-// Everything else goes to next untouched: writes without an ID, requests with a safe method such as
-// GET, those in the contract's HTTP.NoEffect, and [logins]. The worker logs a warning for the first
-// write without an ID to each target, and for a POST that only looks like a login, as /session does.
+// Writes without an ID, safe methods such as GET, the contract's HTTP.NoEffect and [logins] go to
+// next untouched. The worker logs a warning for the first write without an ID to each target.
 // Inside [Worker.Call], a request belongs to that Call, unless its function has added an ID.
 //
 // # Who sends
 //
 // Only a call for that very action sends it, at most once for each RoundTrip, apart from redirects
-// and from HTTP/2 connections that the server has retired. It has the call's own credentials and the
-// program's own idempotency key, if there is one, and goes through next, unless the target has a
-// Transport. [Worker.Run] never sends it. If a retry is safe, the action is held as
-// [receipt.ReasonAwaitingCall] until the program calls again, or someone cancels it. Run can look it
-// up or poll it only if the target has Auth or a Transport.
+// and from HTTP/2 connections that the server has retired. It has the call's own credentials, and
+// goes through next, unless the target has a Transport. [Worker.Run] never sends it. If a retry is
+// safe, the action is held as [receipt.ReasonAwaitingCall] until the program calls again, or
+// someone cancels it. Run can look it up or poll it only if the target has Auth or a Transport.
 //
 // # What the program gets
 //
-// The program gets the service's response, whatever its status. If nothing is sent, as after a
-// redelivery, it gets the recorded one. It gets the error that [Worker.Do] would return if there is
-// no response, or if that would mislead it, as the refusal of a retry does while the first request
-// may have taken effect.
+// The program gets the service's response, whatever its status, or the recorded one if nothing is
+// sent. It gets the error that [Worker.Do] would return if there is no response, or if that would
+// mislead it.
 //
 // [receipt.ErrNoBody] means that the write took effect, but that its response is lost. An operator
 // can supply that; see [intentlog.Resolution].
@@ -89,8 +86,8 @@ func WithID(ctx context.Context, id string) context.Context { return sdkcall.Wit
 // it fails, the write is refused with [intentlog.ErrUnknownTarget].
 //
 // If a Base is a whole URL, as for a webhook, both the name and the ID must identify that endpoint,
-// and not only its customer. The log doesn't record a Base, so two writes that differ in nothing else
-// would pass for one. See https://github.com/intentlog/intentlog/blob/main/docs/clients.md#webhooks.
+// because the log doesn't record a Base. See
+// https://github.com/intentlog/intentlog/blob/main/docs/clients.md#webhooks.
 func WithTarget(ctx context.Context, name string) context.Context {
 	return sdkcall.WithTarget(ctx, name)
 }

@@ -28,11 +28,8 @@
 //   - Two requests were sent, and each failed separately.
 //   - An object is reported as returned, and only afterward as paid.
 //
-// TestExploreWrapped is a second, smaller search, for an action of Worker.Wrap. Its calls go
-// through the real transport, have one of two bodies, and may replace the recorded request and
-// overtake each other. Its service has no pending objects or webhooks, but may take effect despite
-// a 4xx, and its lookup searches by contents. The setups with a lookup or overlapping calls are
-// explored for eight steps, or twelve with -long, and the others in full.
+// TestExploreWrapped is a second, smaller search, for an action of Worker.Wrap, which
+// docs/contributing/testing.md describes.
 //
 // The package contains only tests:
 //
