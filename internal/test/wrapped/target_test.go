@@ -22,17 +22,20 @@ import (
 // withFindTarget gives the program a worker that finds its targets.
 func (w *world) withFindTarget(find func(context.Context, string) (intentlog.Target, error)) {
 	require.NoError(w, w.worker.Close())
+	transport := w.transport.(*http.Transport)
+	transport.DialTLSContext = transport.DialContext // The desk has no certificate.
 	w.opts.FindTarget = find
 	w.worker = w.open(w.opts)
 	w.client.Transport = w.worker.Wrap(w.transport)
 }
 
+// findTenant is quoted by the manual.
 func findTenant(_ context.Context, name string) (intentlog.Target, error) {
 	tenant, ok := strings.CutPrefix(name, "desk/")
 	if !ok {
 		return intentlog.Target{}, intentlog.ErrUnknownTarget
 	}
-	return intentlog.Target{Base: "http://" + tenant + ".example"}, nil
+	return intentlog.Target{Base: "https://" + tenant + ".example"}, nil // or from your database
 }
 
 // ticketContext is quoted by the manual.
@@ -45,7 +48,7 @@ func TestEachTenantHasItsOwnTarget(t *testing.T) {
 	w := run(t, intentlog.Target{}, true, func(w *world) {
 		w.withFindTarget(findTenant)
 		deliver := func(tenant string, order int) string {
-			return w.post(ticketContext(w.Context(), tenant, fmt.Sprint(order)), "http://"+tenant+".example/tickets", ticket)
+			return w.post(ticketContext(w.Context(), tenant, fmt.Sprint(order)), "https://"+tenant+".example/tickets", ticket)
 		}
 
 		for order := range 5 {
@@ -70,7 +73,7 @@ func TestNamedTargetIsMatchedLikeAnyOther(t *testing.T) {
 	w := run(t, intentlog.Target{}, true, func(w *world) {
 		w.opts.Targets = intentlog.Targets{"a": {Base: deskURL}, "b": {Base: deskURL}, "v2": {Base: deskURL + "/v2"}}
 		w.withFindTarget(findTenant)
-		for n, write := range [][2]string{{"b", deskURL + "/tickets"}, {"b", deskURL + "/v2/tickets"}, {"desk/acme", "http://globex.example/tickets"}} {
+		for n, write := range [][2]string{{"b", deskURL + "/tickets"}, {"b", deskURL + "/v2/tickets"}, {"desk/acme", "https://globex.example/tickets"}} {
 			w.post(worker.WithTarget(w.order(n), write[0]), write[1], ticket)
 		}
 		w.post(w.id(), deskURL+"/tickets", ticket)
@@ -139,7 +142,7 @@ func TestSlowFindTargetKeepsTheProgramsTimeout(t *testing.T) {
 
 		w.client.Timeout = time.Second
 		begun := time.Now()
-		w.post(ticketContext(w.Context(), "acme", "1"), "http://acme.example/tickets", ticket)
+		w.post(ticketContext(w.Context(), "acme", "1"), "https://acme.example/tickets", ticket)
 		require.Equal(w, time.Second, time.Since(begun))
 		time.Sleep(time.Minute)
 	})
