@@ -7,8 +7,9 @@
 // recognizes other logins, in login.go. Nothing depends on a response.
 //
 // transport.go classifies requests, call.go performs the action, and replay.go builds a response
-// from the log when the action is already recorded. For Wrap, wrap.go, id.go and answer.go do the
-// same three things, and forward the other writes instead of refusing them.
+// from the log when the action is already recorded. For Wrap, wrap.go, write.go and answer.go do the
+// same three things, and forward the other writes instead of refusing them. attempt.go has what the
+// two share.
 package sdkcall
 
 import (
@@ -25,7 +26,6 @@ import (
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/engine"
-	"github.com/intentlog/intentlog/internal/headers"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/httpcall"
 	"github.com/intentlog/intentlog/internal/pattern"
@@ -49,7 +49,7 @@ type Call struct {
 	// outcome is recorded. It guards attempts. It is a channel so that waiting for it can be
 	// canceled.
 	lock     chan struct{}
-	attempts attempts
+	attempts callAttempts
 
 	// refused is canceled when a request is first refused, with that error as its cause. returned
 	// is canceled when the function returns. mu decides which of the two happened first.
@@ -58,15 +58,13 @@ type Call struct {
 	mu                sync.Mutex
 }
 
-// attempts summarizes the SDK's attempts to send the action's request so far.
-type attempts struct {
-	made      bool  // At least one has reached the engine.
-	err       error // the action's outcome after the last one
-	succeeded bool  // The SDK has received a successful response.
-	noBody    error // why that response had no body, if it had none
-	responded bool  // A response has come from the service, and not only from the log.
-	recorded  bool  // An attempt has recorded the action, or found it recorded.
-	failures  int   // the number of error responses that the SDK has received
+// callAttempts adds what a [Result] needs.
+type callAttempts struct {
+	attempts
+	made     bool  // At least one has reached the engine.
+	err      error // the action's outcome after the last one
+	noBody   error // why the successful response had no body, if it had none
+	failures int   // the number of error responses that the SDK has received
 }
 
 // Result describes what happened during [Call.Run].
@@ -156,74 +154,17 @@ func Perform(req *http.Request, path string) (*http.Response, error) {
 // perform sends a request as the action, and returns the response for the SDK. path is relative to
 // the target's Base. wrapped is the program's own transport, or nil.
 func (c *Call) perform(req *http.Request, path string, wrapped http.RoundTripper) (*http.Response, error) {
-	body, invalid := httpcall.BufferBody(req)
-	if invalid != nil && !errors.Is(invalid, intent.ErrInvalid) {
-		return nil, invalid // The context ended before the body did.
-	}
-	if err := c.acquire(req.Context()); err != nil {
+	path = strings.Clone(path)
+	req, want, err := begin(req, c.acquire, wrapped, func(req *http.Request, body []byte) history.Request {
+		return c.Service.Save(req, body, path, slices.Collect(maps.Keys(c.Pattern.Header)))
+	})
+	if err != nil {
 		return nil, err
 	}
 
-	// The request can outlive the SDK's call, whose caller may then reuse its strings.
-	req = cloneRequest(req)
-	path = strings.Clone(path)
-
-	client := httpcall.NewClient(req, body)
-	client.Transport = wrapped
-	want := engine.Request{Request: c.Service.Save(req, body, path, slices.Collect(maps.Keys(c.Pattern.Header))), Client: client, Invalid: invalid}
 	want.Target = c.Target
 	want.Expires = c.Expires
-	return await(req, client, c.lock, func(_ context.Context, fn func()) { go fn() }, func() (*http.Response, error) { return c.try(req, want) })
-}
-
-// await returns the result of try, which it runs in a goroutine that start provides. It releases
-// lock when try has returned.
-//
-// With a goroutine of its own, the SDK can read a stream while it is recorded, and the outcome is
-// recorded even if the SDK stops waiting.
-func await(req *http.Request, client *httpcall.Client, lock <-chan struct{}, start func(context.Context, func()), try func() (*http.Response, error)) (*http.Response, error) {
-	type reply struct {
-		resp *http.Response
-		err  error
-	}
-	replies := make(chan reply, 1)
-	start(req.Context(), func() {
-		got := reply{err: engine.ErrGoexit}
-		defer func() {
-			// Unlock first. Once the SDK sees the end of the response, its function may return.
-			<-lock
-			client.End(got.err)
-			replies <- got
-		}()
-		got.resp, got.err = try()
-	})
-
-	select {
-	case stream := <-client.Stream():
-		return stream, nil
-	case <-req.Context().Done():
-		return nil, httpcall.ContextError(req.Context())
-	case got := <-replies:
-		if client.HasStream() { // The stream opened and ended before this select ran.
-			return <-client.Stream(), nil
-		}
-		return got.resp, got.err
-	}
-}
-
-// cloneRequest returns a copy of req with its own header, and its own bytes for the strings that
-// describe the request.
-func cloneRequest(req *http.Request) *http.Request {
-	clone := req.WithContext(req.Context())
-	clone.Header = headers.Clone(req.Header)
-	clone.Trailer = headers.Clone(req.Trailer)
-
-	u := *req.URL
-	clone.URL = &u
-	for _, s := range []*string{&clone.Method, &clone.Host, &u.Scheme, &u.Opaque, &u.Host, &u.Path, &u.RawPath, &u.RawQuery} {
-		*s = strings.Clone(*s)
-	}
-	return clone
+	return await(req, want.Client, c.lock, func(_ context.Context, fn func()) { go fn() }, func() (*http.Response, error) { return c.try(req, want) })
 }
 
 // try passes one of the SDK's attempts to the engine, and returns the response or the error that
@@ -236,10 +177,7 @@ func (c *Call) try(req *http.Request, want engine.Request) (*http.Response, erro
 	before := c.attempts
 	c.attempts.made = true
 	c.attempts.err = engine.ErrGoexit // This remains only if Perform never returns.
-	want.IsSDKRetry = before.responded
-	want.WasRecorded = before.recorded
-	out, err := c.Perform(ctx, want)
-	c.attempts.recorded = before.recorded || (out.Status != history.Unrequested && out.Waiting == "")
+	out, err := c.attempts.perform(want, func(want engine.Request) (engine.Outcome, error) { return c.Perform(ctx, want) })
 
 	if errors.Is(err, intentlog.ErrClosed) && before.made && out.Status == history.Unrequested {
 		// The worker is shutting down and refused the SDK's retry, so the previous outcome stands.
@@ -261,7 +199,6 @@ func (c *Call) try(req *http.Request, want engine.Request) (*http.Response, erro
 	// The SDK gets the service's own response if that is what decided the outcome. Otherwise it
 	// gets one built from the log, or just the error if any response would be misleading.
 	own := want.Client.Response()
-	c.attempts.responded = before.responded || own != nil
 	resp := own
 	var noBody error
 	if !isSuccess(out) && !c.mayShowFailure(out) {
@@ -270,18 +207,10 @@ func (c *Call) try(req *http.Request, want engine.Request) (*http.Response, erro
 		resp, noBody = c.replay(req, out)
 	}
 
-	if own != nil && (resp != own || req.Context().Err() != nil) {
-		_ = own.Body.Close()
-	}
-	if resp == nil {
-		return nil, err
-	}
-
-	if !want.Client.HasStream() {
+	if resp != nil && !want.Client.HasStream() {
 		c.attempts.noBody = noBody
 	}
-	resp.Header.Set(OutcomeHeader, out.Status.String())
-	return resp, nil
+	return handOver(req, want.Client, out, resp, err)
 }
 
 func isSuccess(out engine.Outcome) bool {
