@@ -85,7 +85,6 @@ linters:
           files: ["${base-path}/*.go", "!$test"]
           allow:
             - $gostd
-            - github.com/intentlog/intentlog/internal/holdlog
             - github.com/intentlog/intentlog/internal/httpreq
             - github.com/intentlog/intentlog/internal/protect
             - github.com/intentlog/intentlog/internal/ready
@@ -145,7 +144,6 @@ linters:
             - github.com/intentlog/intentlog/internal/duration
             - github.com/intentlog/intentlog/internal/faillog
             - github.com/intentlog/intentlog/internal/headers
-            - github.com/intentlog/intentlog/internal/holdlog
             - github.com/intentlog/intentlog/internal/httpbody
             - github.com/intentlog/intentlog/internal/ids
             - github.com/intentlog/intentlog/internal/pattern

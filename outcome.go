@@ -7,7 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/intentlog/intentlog/internal/holdlog"
 	"github.com/intentlog/intentlog/internal/ready"
 	"github.com/intentlog/intentlog/receipt"
 )
@@ -36,11 +35,10 @@ type Hold struct {
 	// in question: if one of them charged a second card, for example, it may need a refund.
 	LaterActions []string `json:"later_actions,omitempty"`
 
-	failure string // how its requests have ended, as intentctl list shows it
-}
-
-func init() {
-	holdlog.SetFailure = func(hold any, failure string) { hold.(*Hold).failure = failure }
+	// Failure says how the action's requests have ended, as "intentctl list" does: with an HTTP
+	// status, a word such as timeout or disconnected, or several of those joined with "+". It helps
+	// to sort holds, but proves nothing. Unlike Message, it never quotes the service.
+	Failure string `json:"failure,omitempty"`
 }
 
 // String returns the action ID, the reason and the message.
@@ -55,18 +53,17 @@ func (h Hold) String() string {
 // GoString omits the payload from %#v.
 func (h Hold) GoString() string { return "intentlog.Hold{" + h.String() + "}" }
 
-// LogValue returns a group with the hold's ID, its action, its reason and its failure. That says
-// how its requests have ended, as "intentctl list" does: with a status, or a word such as timeout or
-// disconnected. It omits the payload and Message, in which the service may have quoted the payload.
-// If [Target.Ready] has failed, the group also has a cause that says so.
+// LogValue returns a group with the hold's ID, its action, its reason and its failure. It omits the
+// payload and Message, in which the service may have quoted the payload. If [Target.Ready] has
+// failed, the group also has a cause that says so.
 func (h Hold) LogValue() slog.Value {
 	attrs := []slog.Attr{
 		slog.String("id", h.ID),
 		slog.String("action", cmp.Or(h.Intent.Action, h.Job)),
 		slog.String("reason", string(h.Reason)),
 	}
-	if h.failure != "" {
-		attrs = append(attrs, slog.String("failure", h.failure))
+	if h.Failure != "" {
+		attrs = append(attrs, slog.String("failure", h.Failure))
 	}
 	if ready.IsFailure(h.Reason, h.Message) {
 		attrs = append(attrs, slog.String("cause", ready.Failed))
@@ -141,8 +138,8 @@ func (e *HeldError) Error() string {
 func (e *HeldError) Unwrap() error { return e.Cause }
 
 // LogValue returns the error's text without Message, in which the service may have quoted the
-// payload. It shows the status code of Response instead, or else the failure that [Hold.LogValue]
-// has, or says that [Target.Ready] has failed. The Message of a pause is the operator's, and stays.
+// payload. It shows the status code of Response instead, or else the hold's Failure, or says that
+// [Target.Ready] has failed. The Message of a pause is the operator's, and stays.
 func (e *HeldError) LogValue() slog.Value {
 	short := *e
 	switch {
@@ -152,7 +149,7 @@ func (e *HeldError) LogValue() slog.Value {
 	case e.Response.StatusCode != 0:
 		short.Message = fmt.Sprint("status ", e.Response.StatusCode)
 	default:
-		short.Message = e.failure
+		short.Message = e.Failure
 	}
 	return slog.StringValue(short.Error())
 }

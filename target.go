@@ -225,7 +225,8 @@ const AtMostOnce InDoubt = 2
 // Never name a field that tells two writes apart, such as an amount or a recipient. If an ID is
 // reused by mistake, the second write would get the first one's outcome, and never be sent.
 //
-// Ignoring can't correct a request, because it doesn't change which body is sent.
+// Outside of Worker.Wrap, it is always the recorded body that is sent, so Ignoring can't correct a
+// request. A wrapped call sends its own only if it replaces one that had no effect.
 func Ignoring(fields ...string) func(saved, now intent.Intent) bool {
 	fields = slices.Clone(fields)
 	return func(saved, now intent.Intent) bool {

@@ -99,6 +99,7 @@ func TestValuesSurviveJSON(t *testing.T) {
 		hold := values["Hold"].(intentlog.Hold)
 		require.NotEmpty(t, hold.ID)
 		require.Equal(t, hold.ID, decoded(t, hold).ID)
+		require.Equal(t, "400", decoded(t, hold).Failure)
 		require.Equal(t, hold.String(), decoded(t, hold).String())
 		require.Equal(t, hold.ID, decoded(t, values["held"].(*intentlog.HeldError)).ID)
 

@@ -10,7 +10,6 @@ import (
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/internal/decide"
 	"github.com/intentlog/intentlog/internal/history"
-	"github.com/intentlog/intentlog/internal/holdlog"
 	"github.com/intentlog/intentlog/internal/ids"
 	"github.com/intentlog/intentlog/internal/limit"
 	"github.com/intentlog/intentlog/receipt"
@@ -254,12 +253,10 @@ func (out Outcome) heldError() error {
 
 // Hold converts the outcome to the public description of a hold.
 func (out Outcome) Hold() intentlog.Hold {
-	hold := intentlog.Hold{
+	return intentlog.Hold{
 		Request: out.Request, ID: out.HoldID, Reason: out.Reason, Message: out.Message,
-		Since: out.Since, AutoResolves: out.AutoResolves, LaterActions: out.LaterActions,
+		Since: out.Since, AutoResolves: out.AutoResolves, LaterActions: out.LaterActions, Failure: out.failure,
 	}
-	holdlog.SetFailure(&hold, out.failure)
-	return hold
 }
 
 // AbandonedError adds an action ID and a message to [intentlog.ErrAbandoned].
