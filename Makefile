@@ -26,14 +26,20 @@ each = set -e; for module in $(1); do (cd $$module && echo "\# $$module" && $(2)
 api = go run ./internal/test/api $(1) internal/test/api/intentlog.txt && \
 	go run ./internal/test/api $(1) -module worker/otelintentlog internal/test/api/otelintentlog.txt
 
-.PHONY: test lint vulnerabilities generate bench nightly sweeps soak comparison mutations fuzz slow-modules installs versions platforms
+.PHONY: test test-all test-race test-modules lint vulnerabilities generate bench nightly sweeps soak comparison mutations fuzz slow-modules installs versions platforms
 .NOTPARALLEL:
 
 # The first command is the README's, and includes the long tests if INTENTLOG_REQUIRE has "time", as
 # in CI. Those mostly simulate hours or wait for Java, so only make nightly repeats them with -race.
-test:
+test: test-all test-race test-modules
+
+test-all:
 	go test -timeout 45m ./...
+
+test-race:
 	INTENTLOG_REQUIRE=$(subst time,,$(INTENTLOG_REQUIRE)) go test -race -timeout 45m $(raced)
+
+test-modules:
 	@$(call each,$(modules),go test ./...)
 
 # actionlint would also run shellcheck and pyflakes where they happen to be installed, and its result
