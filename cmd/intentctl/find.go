@@ -34,6 +34,9 @@ of its values has the text, or if each word is in one of them. Case, accents, sp
 don't matter, but a short number isn't found inside a longer one. An amount finds the same number in
 any spelling, and a word may be the name of the field that has another, as in "invoice 41007".
 
+A number with a currency sign or two decimals is an amount. The same digits, such as 21500 for
+€215.00, are only a near miss, unless they are in a field for an amount, a total or a price.
+
 Holds come first, then whole values. Last come matches of only some digits of a number, or of digits
 that are grouped otherwise. Up to ten near misses follow, which aren't counted or exported. They
 include requests that have a number under another label, as for INV-20818, or an amount in cents.

@@ -70,6 +70,17 @@ func TestSearchAmounts(t *testing.T) {
 	})
 }
 
+func TestAmountIsNoInvoiceNumber(t *testing.T) {
+	t.Parallel()
+	eachOffice(t, func(t *testing.T, o office) {
+		o.post("stranger", "pay", "/invoices/21500", `{"invoice":21500,"amount":99.9}`)
+		o.expectSearch(t, "€215.00", nil, []string{"stranger"})
+
+		o.post("paid", "pay", "/", `{"grand_total":21500}`)
+		o.expectSearch(t, "215,00 €", []string{"paid similar"}, []string{"stranger"})
+	})
+}
+
 func TestSearchRanksDigitsLast(t *testing.T) {
 	t.Parallel()
 	eachOffice(t, func(t *testing.T, o office) {

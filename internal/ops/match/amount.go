@@ -3,6 +3,7 @@ package match
 import (
 	"bytes"
 	"regexp"
+	"slices"
 	"strings"
 	"unicode"
 
@@ -55,6 +56,11 @@ func (t *term) byAmount(found Grade, name, value string, f *folded) rating {
 	}
 
 	best := t.rated(found)
+	isMissing := func(typed string) bool { return !hasMoney(value, typed) }
+	if found.IsFound() && slices.ContainsFunc(t.money, isMissing) && !isForMoney(name) {
+		best = t.near(2+missingCost, onlyDigits)
+	}
+
 	if !t.mayHaveAmountIn(f) {
 		return best
 	}

@@ -23,6 +23,7 @@ const (
 	inNumber   = "only inside a longer number"
 	otherLabel = "the number has another label"
 	inCents    = "the amount may be in cents"
+	onlyDigits = "the same digits, but not this amount"
 )
 
 // A rating is how well a request has one term.

@@ -103,6 +103,9 @@ func wordsOf(text string) (words []*term) {
 	all := make([]*term, len(typed))
 	for i, word := range typed {
 		all[i] = labeledTerm(word)
+		if slices.ContainsFunc(typed[max(i-1, 0):min(i+2, len(typed))], isLoneSign) {
+			all[i].money = moneyIn(word + "¤")
+		}
 	}
 
 	for i := range typed {

@@ -37,6 +37,7 @@ type term struct {
 	weight   int  // see [weightOf]
 	amount   decimal
 	cents    decimal
+	money    []string // see [moneyIn]
 	cores    []core
 	hashed   []string // what [intent.ID] makes of the text, unless it is an ID already
 }
@@ -62,6 +63,7 @@ func newTerm(text string) *term {
 	t.isLong = isLong(text)
 	t.weight = weightOf(text)
 	t.cents = t.amount.inCents()
+	t.money = moneyIn(text)
 	if len(f.chars) > 0 {
 		t.variants = append(t.variants, variantOf(f, 0))
 	}

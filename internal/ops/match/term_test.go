@@ -20,7 +20,7 @@ func TestTerm(t *testing.T) {
 		{"tr_11", "tr_110", Near},
 		{"tr_11", "tr_211", None},
 		{"tr 11", "tr_11", Whole},
-		{"17.99", "1799", Whole},
+		{"17.99", "1799", Near},
 		{"17.99", "1799123456", Buried},
 		{"123", "INV-000123", Part},
 		{"123", "INV-100123", Near},
