@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"crypto/rand"
 	"errors"
 	"html/template"
@@ -107,12 +108,8 @@ func (s *service) showPayouts(w http.ResponseWriter, r *http.Request) {
 			fail(w, r, err)
 			return
 		}
-		if p.Status == "open" { // There is no outcome yet, so ask the log whether the bank has accepted it.
-			_, err := s.worker.Receipt(r.Context(), p.Job, action)
-			if pending, ok := errors.AsType[*intentlog.PendingError](err); ok {
-				p.Status = "at the bank"
-				p.Note = pending.Receipt.Reference
-			}
+		if p.Status == "open" {
+			p.Status, p.Note = s.statusInLog(r.Context(), p.Job)
 		}
 		payouts = append(payouts, p)
 	}
@@ -125,6 +122,22 @@ func (s *service) showPayouts(w http.ResponseWriter, r *http.Request) {
 	// form would bring back an ID that is already used.
 	w.Header().Set("Cache-Control", "no-store")
 	_ = page.Execute(w, map[string]any{"Payouts": payouts, "ID": rand.Text()})
+}
+
+// statusInLog returns what to show for a payout whose row says that it is open. The bank may have
+// accepted it. It may even have ended, because [setStatus] runs only after the outcome is recorded.
+func (s *service) statusInLog(ctx context.Context, job string) (status, note string) {
+	paid, err := s.worker.Receipt(ctx, job, action)
+	if err == nil {
+		return "paid", paid.Reference
+	}
+	if pending, ok := errors.AsType[*intentlog.PendingError](err); ok {
+		return "at the bank", pending.Receipt.Reference
+	}
+	if _, ok := errors.AsType[*intentlog.RejectedError](err); ok {
+		return "not paid", "" // Its row will soon say why.
+	}
+	return "open", ""
 }
 
 // redirectToList sends the browser back to the list of payouts. http.Redirect would make the URL

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
@@ -11,6 +12,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/intentlog/intentlog/intent"
 )
 
 // browser fills in the service's form. Its tests run in a bubble, whose clock moves only while they wait.
@@ -95,4 +98,40 @@ func TestInvalidForm(t *testing.T) {
 		}
 		require.Zero(t, b.payouts())
 	})
+}
+
+// The status column is written just after the log has the outcome. Until then, the page must not
+// offer to cancel a payout that has ended.
+func TestPageBeforeStatusIsWritten(t *testing.T) {
+	t.Parallel()
+	for status, want := range map[string]string{"processing": "at the bank<td>P1", "paid": "paid<td>P1", "failed": "not paid"} {
+		t.Run(status, func(t *testing.T) {
+			t.Parallel()
+			bank := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				if r.URL.Path == "/token" {
+					fmt.Fprint(w, `{"access_token":"token","expires_in":60}`)
+					return
+				}
+				w.Header().Set("Bank-Request-Id", "1")
+				fmt.Fprintf(w, `{"id":"P1","status":%q}`, status)
+			}))
+			defer bank.Close()
+
+			s, err := openService(t.Context(), filepath.Join(t.TempDir(), "payouts.db"), bank.URL)
+			require.NoError(t, err)
+			defer s.close()
+			_, err = s.db.Exec("CREATE TRIGGER lag BEFORE UPDATE OF status ON payouts BEGIN SELECT RAISE(IGNORE); END")
+			require.NoError(t, err)
+
+			p := payout{Tenant: "acme", ID: "p1", IBAN: "DE02", Cents: 9250}
+			require.NoError(t, s.create(t.Context(), p))
+			_, err = s.worker.Do(t.Context(), "acme/p1", action, intent.POST("bank/acme", "/payouts", p))
+			require.Equal(t, status == "paid", err == nil, err)
+
+			w := httptest.NewRecorder()
+			s.handler().ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/", nil))
+			require.Contains(t, w.Body.String(), "<td>9250<td>"+want)
+			require.NotContains(t, w.Body.String(), "Cancel</button>")
+		})
+	}
 }
