@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tidwall/btree"
+	"github.com/tidwall/btree/v2"
 
 	"github.com/intentlog/intentlog/store"
 )
@@ -37,11 +37,10 @@ func (a slot) compare(b slot) int {
 	return strings.Compare(a.job.entry.Job, b.job.entry.Job)
 }
 
-type slots = btree.BTreeG[slot]
+type slots = btree.Table[slot] // Store.mu guards it.
 
 func newSlots() *slots {
-	less := func(a, b slot) bool { return a.compare(b) < 0 }
-	return btree.NewBTreeGOptions(less, btree.Options{NoLocks: true}) // Store.mu guards it.
+	return btree.NewTableOptions(btree.TableOptions[slot]{Compare: slot.compare})
 }
 
 // waitingSlot returns a job's position among the waiting jobs. One that needs a lease comes first,
@@ -132,7 +131,7 @@ func (m *jobs) firstDue(q dueQuery) []slot {
 	}
 
 	for {
-		next, ok := s.waiting.Min()
+		next, ok := s.waiting.Front()
 		if !ok || next.at.After(q.now) {
 			return s.first(q)
 		}
@@ -143,7 +142,7 @@ func (m *jobs) firstDue(q dueQuery) []slot {
 		case j.needsLease:
 			m.setEntry(j, j.entry, false)
 		default:
-			s.waiting.PopMin()
+			s.waiting.PopFront()
 			s.changeDue(j.entry.Target, func(due *slots) { due.Set(s.order.slotOf(j)) })
 		}
 	}
@@ -174,13 +173,13 @@ func (s *schedule) changeDue(target string, change func(*slots)) {
 		due = newSlots()
 		s.due[target] = due
 	}
-	if head, ok := due.Min(); ok {
+	if head, ok := due.Front(); ok {
 		s.heads.Delete(head)
 	}
 
 	change(due)
 
-	if head, ok := due.Min(); ok {
+	if head, ok := due.Front(); ok {
 		s.heads.Set(head)
 	} else {
 		delete(s.due, target)
@@ -194,14 +193,14 @@ func (s *schedule) first(q dueQuery) (page []slot) {
 		return len(page) < q.limit || (len(page) > 0 && next.compare(page[len(page)-1]) < 0)
 	}
 
-	for head := range s.heads.Scan {
+	for head := range s.heads.All() {
 		if !fits(head) {
 			break
 		}
 
 		target := head.job.entry.Target
 		room := q.roomFor(target)
-		for next := range s.due[target].Scan {
+		for next := range s.due[target].All() {
 			if room <= 0 || !fits(next) {
 				break
 			}

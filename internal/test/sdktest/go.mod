@@ -3,17 +3,17 @@ module github.com/intentlog/intentlog/internal/test/sdktest
 go 1.27.0
 
 require (
-	connectrpc.com/connect/v2 v2.2.0
+	connectrpc.com/connect/v2 v2.2.1
 	firebase.google.com/go/v4 v4.23.0
 	github.com/Khan/genqlient v0.8.1
 	github.com/PagerDuty/go-pagerduty v1.8.0
 	github.com/anthropics/anthropic-sdk-go/v2 v2.27.0
 	github.com/aws/aws-sdk-go-v2 v1.52.2
 	github.com/aws/aws-sdk-go-v2/credentials v1.22.9
-	github.com/aws/aws-sdk-go-v2/service/s3 v1.119.8
-	github.com/aws/aws-sdk-go-v2/service/sesv2 v1.83.5
+	github.com/aws/aws-sdk-go-v2/service/s3 v1.119.10
+	github.com/aws/aws-sdk-go-v2/service/sesv2 v1.83.9
 	github.com/aws/aws-sdk-go-v2/service/sqs v1.55.10
-	github.com/aws/aws-sdk-go-v2/service/sts v1.57.9
+	github.com/aws/aws-sdk-go-v2/service/sts v1.57.10
 	github.com/aws/smithy-go v1.35.1
 	github.com/bradleyfalzon/ghinstallation/v2 v2.19.0
 	github.com/bwmarrin/discordgo v0.29.0
@@ -38,7 +38,7 @@ require (
 	github.com/vektah/gqlparser/v2 v2.5.69
 	go.opentelemetry.io/contrib/instrumentation/net/http/otelhttp v0.73.0
 	golang.org/x/oauth2 v0.38.0
-	google.golang.org/api v0.321.0
+	google.golang.org/api v0.322.0
 	google.golang.org/protobuf v1.36.12
 	k8s.io/api v0.38.0
 	k8s.io/apimachinery v0.38.0
@@ -60,14 +60,14 @@ require (
 	github.com/GoogleCloudPlatform/opentelemetry-operations-go/internal/resourcemapping v0.62.0 // indirect
 	github.com/MicahParks/keyfunc v1.9.0 // indirect
 	github.com/apapsch/go-jsonmerge/v2 v2.0.0 // indirect
-	github.com/aws/aws-sdk-go-v2/aws/protocol/eventstream v1.8.5 // indirect
+	github.com/aws/aws-sdk-go-v2/aws/protocol/eventstream v1.8.7 // indirect
 	github.com/aws/aws-sdk-go-v2/internal/configsources v1.5.27 // indirect
 	github.com/aws/aws-sdk-go-v2/internal/endpoints/v2 v2.8.27 // indirect
-	github.com/aws/aws-sdk-go-v2/internal/v4a v1.5.26 // indirect
-	github.com/aws/aws-sdk-go-v2/service/internal/accept-encoding v1.13.36 // indirect
-	github.com/aws/aws-sdk-go-v2/service/internal/checksum v1.11.26 // indirect
-	github.com/aws/aws-sdk-go-v2/service/internal/presigned-url v1.14.26 // indirect
-	github.com/aws/aws-sdk-go-v2/service/internal/s3shared v1.21.7 // indirect
+	github.com/aws/aws-sdk-go-v2/internal/v4a v1.5.27 // indirect
+	github.com/aws/aws-sdk-go-v2/service/internal/accept-encoding v1.13.37 // indirect
+	github.com/aws/aws-sdk-go-v2/service/internal/checksum v1.11.28 // indirect
+	github.com/aws/aws-sdk-go-v2/service/internal/presigned-url v1.14.27 // indirect
+	github.com/aws/aws-sdk-go-v2/service/internal/s3shared v1.21.9 // indirect
 	github.com/bahlo/generic-list-go v0.2.0 // indirect
 	github.com/buger/jsonparser v1.1.2 // indirect
 	github.com/cespare/xxhash/v2 v2.3.0 // indirect
