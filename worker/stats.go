@@ -72,7 +72,7 @@ type BreakerStats struct {
 	Target   string    // or, if targets on one host share the breaker, a pattern such as "bank/tenant-*"
 	Endpoint string    // such as "POST /orders/*/refunds"; segments with a digit become *. "Target.Ready" if that has failed
 	Since    time.Time // when the breaker opened
-	Waiting  int       // jobs that wait to send a request to the target, at any of its endpoints
+	Waiting  int       // jobs that wait to send a request to the target, at any of its endpoints, including wrapped calls
 }
 
 // Stats counts the open jobs of the log. The counts include the jobs of all workers, so

@@ -65,3 +65,9 @@ func WaitsForWorker(g store.Group) bool {
 	reason := receipt.Reason(g.Reason)
 	return g.State == store.Active || (g.State == store.Held && AutoResolves(reason, g.Manual) && reason != receipt.ReasonAwaitingCall)
 }
+
+// WaitsToBeSent is like [WaitsForWorker], but includes the wrapped calls that await their messages.
+// A pause or an open circuit breaker stops those too, although its end doesn't send them.
+func WaitsToBeSent(g store.Group) bool {
+	return WaitsForWorker(g) || (g.State == store.Held && receipt.Reason(g.Reason) == receipt.ReasonAwaitingCall)
+}

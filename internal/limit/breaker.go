@@ -52,7 +52,7 @@ func (b Breaker) Covers(target string) bool {
 // target. The index doesn't know endpoints, so it counts all of the target's.
 func (b Breaker) Waiting(open []store.Group) (jobs int) {
 	for _, g := range open {
-		if b.Covers(g.Target) && decide.WaitsForWorker(g) {
+		if b.Covers(g.Target) && decide.WaitsToBeSent(g) {
 			jobs += g.Jobs
 		}
 	}

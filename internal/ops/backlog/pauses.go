@@ -82,7 +82,7 @@ func (o *Overview) Pauses(target string) (all []Pause) {
 			}
 
 			shown.isUnused = false
-			if decide.WaitsForWorker(g) {
+			if decide.WaitsToBeSent(g) {
 				shown.Waiting += g.Jobs
 			}
 		}
