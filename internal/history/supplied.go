@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"unicode/utf8"
 
 	"github.com/intentlog/intentlog/internal/headers"
 	"github.com/intentlog/intentlog/internal/httpbody"
@@ -16,7 +17,7 @@ import (
 // key of its own in the decision or the report, so nothing takes it for the service's evidence.
 
 // Supply validates an operator's response, and converts it for the log. The status defaults to 200,
-// and a body without a Content-Type must be JSON.
+// and a body without a Content-Type must be JSON in UTF-8.
 func Supply(resp receipt.Response) (*ResponseDoc, error) {
 	own := receipt.Response{StatusCode: resp.StatusCode, Header: headers.Canonical(resp.Header), Body: resp.Body}
 	if own.StatusCode == 0 {
@@ -29,6 +30,9 @@ func Supply(resp receipt.Response) (*ResponseDoc, error) {
 	if len(own.Body) > 0 && own.Header.Get("Content-Type") == "" {
 		own.Header.Set("Content-Type", "application/json")
 		own.Body = bytes.TrimSpace(httpbody.WithoutBOM(own.Body))
+		if !utf8.Valid(own.Body) {
+			return nil, errors.New("the response isn't valid UTF-8; convert it, or copy it from the service again")
+		}
 		if err := json.Unmarshal(own.Body, new(json.RawMessage)); err != nil {
 			return nil, fmt.Errorf("the response isn't valid JSON: %w", err)
 		}
