@@ -317,7 +317,7 @@ func TestWholeListLeavesResolvingHolds(t *testing.T) {
 
 		refused := b.decideList(list, "retry", "all", "5")
 		require.Contains(t, refused, "This decision applies to 3 requests.")
-		require.Regexp(t, `(?s)3 of 5 may resolve automatically.*applies to 2\..*applies to 3\.`, list)
+		require.Regexp(t, `(?s)3 of 5 may resolve automatically.*“Mark as done” applies to 2, “Reject it” applies to 2, “Send again” applies to 3, “[^”]+” applies to 5\.`, list)
 		require.Regexp(t, `(?s)3 decisions saved, 1 skipped</h1>.*Affected: arrived/invoice\.`, b.decideList(refused, "retry", "all", "3"))
 		require.ElementsMatch(t, []string{"manual-0", "manual-1", "unsent"}, b.work(b.jobs...))
 

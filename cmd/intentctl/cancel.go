@@ -11,8 +11,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/intentlog/intentlog/internal/history"
+	"github.com/intentlog/intentlog/internal/ops/explain"
 	"github.com/intentlog/intentlog/internal/ops/jobs"
 	"github.com/intentlog/intentlog/internal/ops/rulings"
+	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
 )
 
@@ -49,6 +51,9 @@ first does a dry run, and counts them by action. To cancel them, run it again wi
 "intentctl pause" first, so the command names those for which it came too late. In a very large log
 it gives up looking for them, and says so. If more than --count match, it cancels nothing.
 
+--reason awaiting_call needs --older, with more than your queue's redelivery time. Younger calls
+are probably just waiting for their next delivery, which would then fail for good.
+
 A job continues with its actions that don't match, and the dry run says which of those follow.`,
 		Example: `  intentctl cancel invoice-20817 payout --by ada --why "the customer changed their mind"
   intentctl cancel --target mail --job 'newsletter-12/*'
@@ -68,6 +73,9 @@ func (c *canceler) cancel(ctx context.Context, args []string) (err error) {
 	}
 	if c.count > 0 && len(args) > 0 {
 		return usageErrorf("--count takes the number from a dry run, and needs a filter such as --target")
+	}
+	if strings.TrimSpace(c.reason) == string(receipt.ReasonAwaitingCall) && c.older == "" {
+		return usageErrorf("--reason awaiting_call needs --older, with more than your queue's redelivery time, as in --older 24h: %s", explain.CancelNeedsAge)
 	}
 
 	isDryRun := len(args) == 0 && c.count == 0

@@ -142,7 +142,7 @@ func testRequests(t *testing.T, o office) {
 	require.Regexp(t, `^ +payroll +slips +In progress.*\n$`, o.run(exitOK, "list", "--state", "In Progress", "--target", "mail"))
 	rows, err := csv.NewReader(strings.NewReader(o.run(exitAttention, "list", "--csv"))).ReadAll()
 	require.NoError(t, err)
-	require.Equal(t, []string{"target", "match"}, []string{rows[0][0], rows[0][len(rows[0])-1]})
+	require.Equal(t, []string{"target", "needs"}, []string{rows[0][0], rows[0][len(rows[0])-1]})
 
 	// Every kind of manual decision is listed.
 	o.do("late", "payout", "bank", "/accept", "Lin")

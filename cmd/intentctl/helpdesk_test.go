@@ -61,6 +61,8 @@ func (d *helpDesk) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(http.StatusTooManyRequests)
 	case "denied":
 		w.WriteHeader(http.StatusUnauthorized)
+	case "invalid":
+		w.WriteHeader(http.StatusUnprocessableEntity)
 	case "dropped":
 		panic(http.ErrAbortHandler)
 	case "lost":

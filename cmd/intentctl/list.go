@@ -206,6 +206,10 @@ func (l *lister) printTotals(o *backlog.Overview, q backlog.Query) {
 
 	manual := display.Count(total-auto, "job needs", "jobs need")
 	l.printf("%s a decision, %s may resolve automatically. %s\n", manual, display.Number(auto), o.Unheld(q.Target))
+	q.Reason = cmp.Or(q.Reason, string(receipt.ReasonAwaitingCall))
+	if calls := o.Jobs(q); auto > 0 && calls > 0 && q.Reason == string(receipt.ReasonAwaitingCall) {
+		l.printf("Of those, %s delivered again. %s\n", display.Count(calls, "wrapped call waits for its message to be", "wrapped calls wait for their messages to be"), explain.ExportNeeds)
+	}
 	if others := o.Jobs(backlog.Query{}) - total; others > 0 {
 		l.printf("%s on hold outside this filter.\n", display.Count(others, "job is", "jobs are"))
 	}

@@ -119,7 +119,7 @@ func printAction(ctx context.Context, t *tool, log store.WorkerStore, id string)
 
 	a := timeline.Action(id)
 	t.printf("%s: %s\n", id, jobs.StateOf(a.Action))
-	if lack := explain.Lack(a); lack != "" {
+	if lack := explain.NeedOf(a); lack != "" {
 		t.printf("%s\n", lack)
 	}
 	return nil

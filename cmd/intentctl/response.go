@@ -9,7 +9,7 @@ import (
 // responseHelp is part of the help of the commands that take --response.
 const responseHelp = `If the program made the request through a wrapped client or an SDK, it needs the service's response
 whenever it repeats the call. If that was lost, supply it with --response, for one request at a time.
-The fields that the program reads are enough. The service's own response is never replaced.`
+Paste the service's whole object. The service's own response is never replaced.`
 
 func registerResponse(cmd *cobra.Command, r *rulings.Ruling) {
 	cmd.Flags().StringVar(&r.Response, "response", "", "the `JSON` that the service would have answered; the program gets it when it repeats the call")

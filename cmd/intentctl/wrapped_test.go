@@ -64,7 +64,12 @@ func TestUnsentWrappedRequest(t *testing.T) {
 	require.Contains(t, d.ctl(exitOK, "trace denied-1"), "renew them")
 
 	require.Contains(t, d.ctl(exitOK, "cancel busy-1"+byAda), "busy-1/call: Canceled")
-	const cancel = "cancel --reason awaiting_call --job busy"
+	require.Contains(t, d.ctl(exitUsage, "cancel --reason awaiting_call"), "needs --older")
+	console := d.console(false)
+	require.Contains(t, console.save(fill(console.get("/list?reason=awaiting_call"), "cancel", "all")), "redelivery time")
+	d.ctl(exitFailure, "cancel --reason awaiting_call --older 1h")
+
+	const cancel = "cancel --reason awaiting_call --job busy --older 1ms"
 	require.Contains(t, d.ctl(exitOK, cancel+goAhead(d.ctl(exitOK, cancel))), "2 requests canceled")
 	d.call("busy-2")
 	require.Zero(t, d.filed("busy-2"))
@@ -100,4 +105,25 @@ func TestResumeReleasesNoWrappedRequest(t *testing.T) {
 	leavesToCall(t, d.ctl(exitOK, "trace fine-1"), d.page("/job?id=fine-1"), d.ctl(exitFailure, "retry fine-1"+byAda))
 	leavesToCall(t, d.ctl(exitOK, "resume desk"))
 	require.Zero(t, d.filed("fine-1"))
+}
+
+func TestPauseCountsWrappedCalls(t *testing.T) {
+	t.Parallel()
+	d := newHelpDesk(t, receipt.Contract{})
+	d.call("busy-1")
+	require.Contains(t, d.ctl(exitOK, "pause desk"+byAda), "1 job waits for it")
+
+	stats, err := d.worker.Stats(t.Context())
+	require.NoError(t, err)
+	require.Equal(t, 1, stats.Held, "a resume won't send it")
+}
+
+func TestRetryOfRefusedWrappedRequest(t *testing.T) {
+	t.Parallel()
+	d := newHelpDesk(t, receipt.Contract{})
+	d.call("invalid-1")
+
+	out := d.ctl(exitOK, "retry invalid-1"+byAda)
+	require.Contains(t, out, "may send a changed body")
+	require.NotContains(t, out, "may still arrive")
 }

@@ -113,3 +113,9 @@ func (q Query) matchesEntry(e store.Entry) bool {
 func (q Query) matchesFailure(failure string) bool {
 	return q.Failure == "" || failure == history.JoinFailures(strings.Split(q.Failure, "+"))
 }
+
+// HasLiveMessages reports whether q asks for the calls that await their messages, however recent.
+// A queue is probably about to deliver some of those again.
+func (q Query) HasLiveMessages() bool {
+	return q.Reason == string(receipt.ReasonAwaitingCall) && q.Until.IsZero()
+}

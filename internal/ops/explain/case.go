@@ -150,6 +150,9 @@ func (c *Case) describeRetry(f decide.Facts) {
 		c.Safe = "That is safe" + safeUntil(f) + ": " + step.Message + "."
 	case step.Reason == receipt.ReasonKeyExpired:
 		c.Risk = c.Service + " only detects duplicates for " + display.Age(f.Terms.KeyTTL) + ", and may have forgotten the first request."
+	case released.Wrapped && released.WasOnlyRefused():
+		c.Risk = c.Service + " has answered with an error, which doesn't prove that the request had no effect. " +
+			"The program's next call may send a changed body in its place."
 	default:
 		c.Risk = c.Service + " is not known to detect duplicates, and the first request may still arrive."
 	}

@@ -29,6 +29,9 @@ func (c *Case) Choices() []Choice {
 		if choice.Value == history.Confirm && c.LacksResponse {
 			choices[i].Effect = "Nothing is sent. " + willLack
 		}
+		if choice.Value == history.Confirm && c.isWrapped {
+			choices[i].Effect += " Afterward, queue its message again."
+		}
 	}
 	return choices
 }
@@ -79,6 +82,7 @@ func Choices(service string, inDoubt, withRetry bool) []Choice {
 // BulkChoices is like [Choices] for a list, of which any request may be from a wrapped client.
 func BulkChoices(service string, inDoubt, withRetry bool) []Choice {
 	all := Choices(service, inDoubt, withRetry)
+	all[0].Effect += " The exception is a request from a wrapped client: supply its response if that was lost, and queue its message again."
 	if withRetry {
 		all[len(all)-1].Effect = "A worker sends each request, unless it is from a wrapped client. For those, queue their messages again afterward."
 	}

@@ -12,7 +12,7 @@ import (
 // This file has the texts about a response that was lost, and that an operator can supply.
 
 // ResponseSaved confirms that an operator's response is in the log.
-const ResponseSaved = "The response is saved. If the program has given up on its message, queue that again."
+const ResponseSaved = "The response is saved. Queue its message again, so that the program continues."
 
 // SupplyCommand returns the command that saves the response of a confirmed action.
 func SupplyCommand(action string) string {
@@ -38,14 +38,29 @@ func LackOf(action string, hasReference bool) string {
 		command += " --reference ID"
 	}
 	return "The program has " + what + " for " + display.Plain(action) + ", so it gets an error if it makes that call again. " +
-		"To let it continue, supply what the service would have answered: " + command
+		"To let it continue, supply what the service would have answered, and then queue its message again: " + command
 }
 
-// lacks returns the [Lack] of each of a job's actions.
+// NeedOf is like [Lack], but also covers a confirmed wrapped call that has a response, or may have one.
+func NeedOf(a *jobs.Action) string {
+	switch lack := Lack(a); {
+	case lack != "", a.Status != history.Confirmed:
+		return lack
+	case a.Needs() == jobs.NeedsQueue:
+		return "No worker continues a wrapped call, so queue its message again, unless you have done that since it was confirmed. " +
+			"To correct the response that the program gets, use: " + SupplyCommand(a.ID)
+	case a.Needs() == jobs.NeedsResponse:
+		return "The program gets the object that has confirmed this call only if its contract accepts that as the response. " +
+			"Unless you know that it does, supply the response. Then queue its message again. To supply or correct the response, use: " + SupplyCommand(a.ID)
+	}
+	return ""
+}
+
+// lacks returns the [NeedOf] each of a job's actions.
 func lacks(t *jobs.Timeline) string {
 	var all []string
 	for _, a := range t.Actions() {
-		if lack := Lack(a); lack != "" && t.Err == nil {
+		if lack := NeedOf(a); lack != "" && t.Err == nil {
 			all = append(all, lack)
 		}
 	}

@@ -28,6 +28,12 @@ func AwaitCalls(n int) string {
 		"Queue their messages again, so that the program repeats the calls, or cancel the requests. " + cancelOnlyStops
 }
 
+// ExportNeeds says where to get the messages of many wrapped calls.
+const ExportNeeds = "To get the messages, export a search for their target, as with intentctl find --target NAME --csv, and see the column needs."
+
+// CancelNeedsAge says why calls that await their messages aren't all canceled at once.
+const CancelNeedsAge = "a call also awaits its message between two deliveries, and canceling is final, so that message would fail for good"
+
 const wasReplaced = "The program has changed the request since. The history has each version."
 
 const checksOnly = "A worker checks it automatically if it can. "

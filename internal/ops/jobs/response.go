@@ -24,6 +24,38 @@ func (a *Action) LacksResponse() bool {
 	return a.EarlierResponse() == nil
 }
 
+// Need is what an operator has to do so that the program of a wrapped call continues.
+type Need string
+
+// The needs of a wrapped call.
+const (
+	NeedsQueue    Need = "queue"    // queue its message again
+	NeedsResponse Need = "response" // supply its response, and then queue its message again
+)
+
+// Needs returns what a wrapped call needs, or "". A replay isn't recorded, so a confirmed call keeps
+// its need after the program has continued. Queuing its message once more repeats no write.
+func (a *Action) Needs() Need {
+	switch {
+	case !a.Wrapped || a.Timeline.Err != nil:
+		return ""
+	case a.AwaitsCall():
+		return NeedsQueue
+	case a.State() != Done || !a.TakesResponse():
+		return ""
+	case a.SuppliedResponse() != nil, a.EarlierResponse() != nil:
+		return NeedsQueue
+	}
+
+	if found, err := history.ParseReceipt(a.Receipt, ""); err == nil && found.BodyOmitted && !found.Indirect {
+		return "" // The program got the service's response, although its body wasn't recorded.
+	}
+
+	// That includes a lookup's object. The log doesn't show whether the contract accepts it as the
+	// response, and if it doesn't, every further delivery fails. A supplied response always works.
+	return NeedsResponse
+}
+
 // SuppliedIn returns the response that an operator has supplied with an event, or nil.
 func SuppliedIn(r *store.Record) *receipt.Response {
 	doc, _ := signedDetail(r)

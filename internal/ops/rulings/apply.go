@@ -36,7 +36,7 @@ func (s *Selection) MakeDue(ctx context.Context, log store.WorkerStore, progress
 // each calls fn for every request, for many jobs at once.
 func (s *Selection) each(ctx context.Context, progress func(int), fn func(selected) (Answer, error)) *Tally {
 	const reportEvery = 1000
-	tally := &Tally{Answers: s.clone(), selection: s}
+	tally := &Tally{Answers: s.clone(), selection: s, callers: s.repeated.clone()}
 	var mu sync.Mutex
 	count := func(r selected) {
 		answer, err := fn(r)
@@ -48,11 +48,8 @@ func (s *Selection) each(ctx context.Context, progress func(int), fn func(select
 			return
 		}
 		tally.add(r.id(), answer)
-		if answer.Result == Saved && r.isWrapped {
-			tally.wrapped = append(tally.wrapped, r.Action)
-		}
-		if answer.Result == Saved && r.lacksResponse {
-			tally.lacking = append(tally.lacking, r)
+		if answer.Result == Saved || answer.Result == Yours {
+			tally.callers.add(r)
 		}
 	}
 

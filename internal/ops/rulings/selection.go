@@ -44,6 +44,8 @@ type Selection struct {
 	wrapped int  // how many only their program can send
 	lacking int  // how many a confirmation would leave without a response
 
+	repeated callers // of the requests for which the ruling was already saved
+
 	contradiction receipt.Reason // of their holds, if those are contradictions
 
 	batch      Batch           // zero if the requests were named
@@ -65,6 +67,7 @@ type selected struct {
 
 	isWrapped     bool
 	lacksResponse bool // once the ruling has confirmed it
+	needsQueue    bool // likewise
 	hasReference  bool // likewise
 }
 
@@ -94,6 +97,9 @@ func (s *Selection) Add(t *jobs.Timeline, points ...Point) (answers []Answer) {
 		// Clone the IDs so that they don't keep the job's events in memory.
 		p = Point{strings.Clone(p.Job), strings.Clone(p.Action), p.Events}
 		s.has[p.Action] = true
+		if a := t.Action(p.Action); a != nil && answer.Result == Yours {
+			s.describeRepeated(a, p)
+		}
 		if answer.Result != Lands && answer.Result != Busy {
 			s.Answers.add(p.id(), answer)
 			continue
@@ -185,6 +191,7 @@ func (s *Selection) describeCaller(a *jobs.Action, r *selected) {
 		r.isWrapped = a.AwaitsCall()
 	case s.Verdict == history.Confirm, s.Verdict == AnyVerdict && a.IsDecidable():
 		r.lacksResponse = !s.HasResponse() && a.LacksResponse()
+		r.needsQueue = a.Wrapped && a.TakesResponse()
 		r.hasReference = s.Reference != "" || a.Reference != ""
 	}
 
@@ -194,6 +201,22 @@ func (s *Selection) describeCaller(a *jobs.Action, r *selected) {
 	if r.lacksResponse {
 		s.lacking++
 	}
+}
+
+// describeRepeated notes what is still to do for a request for which the ruling was already saved.
+// After a double click, the operator sees only the second answer.
+func (s *Selection) describeRepeated(a *jobs.Action, p Point) {
+	if then := a.Timeline.UpTo(p.Events).Action(p.Action); then != nil && !s.Withdraws() {
+		s.inDoubt = s.inDoubt || then.MayHaveArrived()
+		if then.Contradiction != nil {
+			s.contradiction = then.Contradiction.Reason
+		}
+	}
+
+	s.repeated.add(selected{
+		Point: p, isWrapped: a.AwaitsCall(), lacksResponse: explain.Lack(a) != "",
+		needsQueue: a.State() == jobs.Done && a.Needs() != "", hasReference: a.OperatorReference != "" || a.Reference != "",
+	})
 }
 
 // Lands reports whether the ruling lands on an action.

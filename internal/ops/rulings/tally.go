@@ -2,6 +2,7 @@ package rulings
 
 import (
 	"cmp"
+	"slices"
 
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/ops/display"
@@ -20,9 +21,30 @@ type Tally struct {
 	failed    []string // writes that returned an error, but may still have succeeded
 	err       error    // of the last failure
 
-	// Of the requests for which the ruling was saved, these need more before their programs continue.
-	wrapped []string
-	lacking []selected
+	callers callers
+}
+
+// callers has the requests for which a ruling is saved, but whose programs need more to continue.
+type callers struct {
+	wrapped   []string // these await a call
+	lacking   []selected
+	confirmed int // wrapped calls, with or without a response
+}
+
+func (c *callers) add(r selected) {
+	if r.isWrapped {
+		c.wrapped = append(c.wrapped, r.Action)
+	}
+	if r.lacksResponse {
+		c.lacking = append(c.lacking, r)
+	}
+	if r.needsQueue {
+		c.confirmed++
+	}
+}
+
+func (c *callers) clone() callers {
+	return callers{slices.Clone(c.wrapped), slices.Clone(c.lacking), c.confirmed}
 }
 
 // Complete reports whether the ruling is saved for every request that was approved, or on which
@@ -96,10 +118,19 @@ func (t *Tally) Notes() []string {
 	if s.Verdict == jobs.Cancel && s.Later.Requests > 0 {
 		notes = append(notes, s.Later.String())
 	}
+	return append(notes, t.nextSteps()...)
+}
 
-	switch {
-	case t.Saved == 0, s.Verdict == jobs.Cancel, s.Verdict == history.Retry && !s.inDoubt:
-	case s.Verdict == explain.CheckNow && len(t.wrapped) == t.Saved:
+// Repeated returns what happens next to the requests for which the ruling was already saved.
+func (s *Selection) Repeated() []string {
+	return (&Tally{Answers: s.Answers, selection: s, callers: s.repeated}).nextSteps()
+}
+
+// nextSteps says what happens next to the requests for which the ruling is saved.
+func (t *Tally) nextSteps() (notes []string) {
+	switch s := t.selection; {
+	case t.Saved+t.Yours == 0, s.Verdict == jobs.Cancel, s.Verdict == history.Retry && !s.inDoubt:
+	case s.Verdict == explain.CheckNow && len(t.callers.wrapped) == t.Saved:
 		notes = append(notes, "A running worker will now ask the service if it can, and record any results.", explain.CheckMayFail)
 	case s.Verdict == explain.CheckNow:
 		notes = append(notes, "A running worker will now ask the service, record any results, and retry where that is safe. "+explain.LoopKeepsSchedule, explain.CheckMayFail)
@@ -113,11 +144,19 @@ func (t *Tally) Notes() []string {
 
 // callerNotes says what the programs that have made the requests still need.
 func (t *Tally) callerNotes() (notes []string) {
-	if n := len(t.wrapped); n > 0 {
-		notes = append(notes, explain.AwaitCalls(n)+affected(t.wrapped, n))
+	c := t.callers
+	if n := len(c.wrapped); n > 0 {
+		notes = append(notes, explain.AwaitCalls(n)+affected(c.wrapped, n))
 	}
-	if t.lacking != nil {
-		notes = append(notes, lackNote(t.lacking))
+	if c.lacking != nil {
+		notes = append(notes, lackNote(c.lacking))
+	}
+	if c.confirmed > 0 {
+		notes = append(notes, display.Count(c.confirmed, "confirmed request is", "confirmed requests are")+" from a wrapped client, so no worker continues the program. "+
+			"Once a request has a response, queue its message again. To correct a response, use: "+explain.SupplyCommand("JOB/ACTION"))
+	}
+	if len(c.wrapped)+c.confirmed > 1 {
+		notes = append(notes, explain.ExportNeeds)
 	}
 
 	switch {

@@ -22,6 +22,7 @@ import (
 var columns = []string{
 	"target", "state", "reason", "failure", "requested", "amount", "currency", "name", "request", "job", "id_at_service", "method", "path",
 	"reference", "message", "decision", "decided_by", "decided_at", "why", "expires", "pending_since", "next_check", "overdue", "action", "match",
+	"needs",
 }
 
 // exportRow returns a row's values by column. If hide is true, it omits everything that comes from
@@ -37,6 +38,7 @@ func exportRow(r Row, hide bool) map[string]string {
 
 	if r.Action != nil {
 		row["action"] = r.Action.Name()
+		row["needs"] = string(r.Action.Needs())
 	}
 	if a := r.request; a != nil {
 		req := jobs.RequestOf(a.Action)

@@ -48,6 +48,11 @@ func (srv *server) applyToList(w http.ResponseWriter, r *http.Request, f form) e
 	if typo, _ := typoIn(err); typo != "" {
 		return err
 	}
+	if f.Decision == jobs.Cancel && f.Scope == scopeAll && q.HasLiveMessages() {
+		f.invalid("scope", "Filter the list for requests that are older than your queue's redelivery time: "+explain.CancelNeedsAge+".")
+		return srv.list(w, r, f)
+	}
+
 	var s *rulings.Selection
 	if err == nil {
 		s, err = srv.selectFromList(r.Context(), q, f)

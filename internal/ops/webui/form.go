@@ -54,6 +54,7 @@ type form struct {
 	status        int                // HTTP status of the response; zero means 200
 	outdated      bool               // the list's requests were found to have changed
 	repeatsCancel bool               // Notice answers a cancellation that was already saved
+	repeated      *jobs.Decision     // the single decision that Notice finds already saved, or nil
 	selection     *rulings.Selection // nil if none was made
 }
 
@@ -175,7 +176,7 @@ func (f *form) noteAnswer(answer rulings.Answer, err error) {
 		f.Error = "The decision may not have been saved. Submit it again to find out, which is safe. The error was: " + display.Line(err.Error(), 300) + "."
 	case answer.Result == rulings.Saved, answer.Result == rulings.Impossible && f.Error != "":
 	case answer.Result == rulings.Yours:
-		*f = form{Job: f.Job, Notice: text}
+		*f = form{Job: f.Job, Notice: text, repeated: answer.Decision}
 	case answer.Resent:
 		f.Error = ""
 		f.refuse(http.StatusConflict, "decision", text+" To cancel, choose “Stop it”.")
@@ -248,7 +249,7 @@ func (f *form) checkSelection(ctx context.Context, log store.WorkerStore, s *rul
 	case f.Decision == explain.CheckNow: // A check is harmless.
 		return f.Error == ""
 	case isRepeated: // The form was submitted twice, and the operator sees only this answer.
-		*f = form{Notice: news, repeatsCancel: f.Decision == jobs.Cancel}
+		*f = form{Notice: strings.Join(append(s.News(), s.Repeated()...), " "), repeatsCancel: f.Decision == jobs.Cancel}
 		return false
 	case !isApproved:
 		f.refuseOutdated(s.Ready(), news)

@@ -50,6 +50,9 @@ func (srv *server) job(w http.ResponseWriter, r *http.Request, id string, f form
 	if actions := table.RowsOf(t, next); len(actions) > 1 {
 		v.Actions = srv.rows(actions)
 	}
+	if f.repeated != nil {
+		v.Notice += afterDecision(shown, f.repeated)
+	}
 	if d := t.DecisionByID(r.URL.Query().Get("decision")); d != nil {
 		v.Notice = savedNotice(shown, d, srv.user(r))
 	}
@@ -64,18 +67,28 @@ func savedNotice(shown *jobs.Action, d *jobs.Decision, user string) string {
 	if d.By == display.Trim(user) {
 		notice = "Your decision was saved. " + notice
 	}
+	return notice + afterDecision(shown, d)
+}
 
+// afterDecision returns the sentences that follow the notice of a decision, each after a space.
+func afterDecision(shown *jobs.Action, d *jobs.Decision) string {
 	switch {
-	case shown == nil || shown.State() != jobs.OnHold:
-		return notice
+	case shown == nil:
+		return ""
+	case shown.Needs() == jobs.NeedsResponse:
+		return " Supply its response as described below, and then queue its message again."
+	case shown.Needs() == jobs.NeedsQueue && shown.State() == jobs.Done:
+		return " Now queue its message again."
+	case shown.State() != jobs.OnHold:
+		return ""
 	case d.Verdict == history.Stop:
-		return notice + " " + explain.StopEffect
+		return " " + explain.StopEffect
 	case shown.ID == d.Action && shown.AwaitsCall():
-		return notice + " " + explain.AwaitsCall
+		return " " + explain.AwaitsCall
 	case shown.ID == d.Action:
-		return notice + " The request is on hold again."
+		return " The request is on hold again."
 	}
-	return notice + " Another request of this job, “" + display.Plain(shown.Name()) + "”, is on hold now."
+	return " Another request of this job, “" + display.Plain(shown.Name()) + "”, is on hold now."
 }
 
 type jobView struct {

@@ -2,11 +2,13 @@ package webui
 
 import (
 	"net/http"
+	"net/url"
 
 	"github.com/intentlog/intentlog/internal/ops/backlog"
 	"github.com/intentlog/intentlog/internal/ops/display"
 	"github.com/intentlog/intentlog/internal/ops/explain"
 	"github.com/intentlog/intentlog/internal/ops/jobs"
+	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
 )
 
@@ -92,14 +94,18 @@ func (overviewView) PauseEffect() string { return explain.PauseEffect }
 
 type groupView struct {
 	*backlog.Group
-	Link string
-	Rows []row
+	Link     string
+	Messages string // the export that says which wrapped calls need their messages; empty for other groups
+	Rows     []row
 }
 
 // groupViews sorts rows into their groups. rows[i] must be the rows of entries[i].
 func groupViews(groups []*backlog.Group, entries []store.Entry, rows [][]row) (views []groupView) {
 	for _, g := range groups {
 		v := groupView{Group: g, Link: "list?" + valuesOf(g.Narrow(backlog.Query{})).Encode()}
+		if g.Reason == receipt.ReasonAwaitingCall { // A search also has the calls that are already confirmed.
+			v.Messages = "find?" + url.Values{"target": {g.Narrow(backlog.Query{}).Target}, "as": {"csv"}}.Encode()
+		}
 		for i, e := range entries {
 			if g.Has(e) {
 				v.Rows = append(v.Rows, rows[i]...)

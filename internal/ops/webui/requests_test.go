@@ -53,7 +53,7 @@ func TestPartlyDone(t *testing.T) {
 		require.Contains(t, page, "1 done, 1 refused.")
 
 		_, page = b.ask("/find?state=REFUSED&as=csv", nil)
-		require.Regexp(t, `,action,match\r?\n.*,payout,\r?\n$`, page)
+		require.Regexp(t, `,action,match,needs\r?\n.*,payout,,\r?\n$`, page)
 	})
 }
 
