@@ -11,10 +11,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/intentlog/intentlog/internal/history"
-	"github.com/intentlog/intentlog/internal/ops/explain"
 	"github.com/intentlog/intentlog/internal/ops/jobs"
 	"github.com/intentlog/intentlog/internal/ops/rulings"
-	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
 )
 
@@ -73,9 +71,6 @@ func (c *canceler) cancel(ctx context.Context, args []string) (err error) {
 	}
 	if c.count > 0 && len(args) > 0 {
 		return usageErrorf("--count takes the number from a dry run, and needs a filter such as --target")
-	}
-	if strings.TrimSpace(c.reason) == string(receipt.ReasonAwaitingCall) && c.older == "" {
-		return usageErrorf("--reason awaiting_call needs --older, with more than your queue's redelivery time, as in --older 24h: %s", explain.CancelNeedsAge)
 	}
 
 	isDryRun := len(args) == 0 && c.count == 0

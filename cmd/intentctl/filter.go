@@ -124,6 +124,9 @@ func (f *filter) selectMatching(ctx context.Context, log store.WorkerStore, r ru
 	if err != nil {
 		return nil, err
 	}
+	if r.Verdict == jobs.Cancel && q.HasLiveMessages() {
+		return nil, usageErrorf("--reason awaiting_call needs --older, with more than your queue's redelivery time, as in --older 24h: %s", explain.CancelNeedsAge)
+	}
 
 	// Unlike a verdict on a hold, a cancellation also applies to requests that are only queued.
 	if r.Verdict == jobs.Cancel && !q.NeedsHolds() {

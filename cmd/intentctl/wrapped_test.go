@@ -65,6 +65,7 @@ func TestUnsentWrappedRequest(t *testing.T) {
 
 	require.Contains(t, d.ctl(exitOK, "cancel busy-1"+byAda), "busy-1/call: Canceled")
 	require.Contains(t, d.ctl(exitUsage, "cancel --reason awaiting_call"), "needs --older")
+	require.Contains(t, d.ctl(exitUsage, "cancel --reason Awaiting_Call"), "needs --older")
 	console := d.console(false)
 	require.Contains(t, console.save(fill(console.get("/list?reason=awaiting_call"), "cancel", "all")), "redelivery time")
 	d.ctl(exitFailure, "cancel --reason awaiting_call --older 1h")
