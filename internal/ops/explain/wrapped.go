@@ -34,7 +34,7 @@ const ExportNeeds = "To get the messages, export a search for their target, as w
 // CancelNeedsAge says why calls that await their messages aren't all canceled at once.
 const CancelNeedsAge = "a call also awaits its message between two deliveries, and canceling is final, so that message would fail for good"
 
-const wasReplaced = "The program has changed the request since. The history has each version."
+const wasReplaced = "This version of the request has replaced an earlier one. The history has each version."
 
 const checksOnly = "A worker checks it automatically if it can. "
 
