@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -98,6 +99,7 @@ func TestGoAway(t *testing.T) {
 				transport := &http.Transport{Protocols: new(http.Protocols), DialContext: row.server.dial}
 				transport.Protocols.SetUnencryptedHTTP2(true)
 				defer transport.CloseIdleConnections()
+				defer synctest.Wait() // A connection becomes idle only after its response has been returned.
 
 				w.client.Transport = w.worker.Wrap(transport)
 				w.deliver()
