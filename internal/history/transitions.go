@@ -357,7 +357,7 @@ func (a *Action) retry(r *store.Record, by string) error {
 
 	a.Allowed = true
 	a.AllowedByOperator = by != BySetting
-	a.AllowedUnderKey = by != BySetting && a.hasValidKey(r.CommitMS)
+	a.AllowedUnderKey = a.AllowedByOperator && a.hasValidKey(r.CommitMS)
 	if a.Sent > 0 {
 		a.Forced++
 	}

@@ -43,13 +43,15 @@ func LackOf(action string, hasReference bool) string {
 
 // NeedOf is like [Lack], but also covers a confirmed wrapped call that has a response, or may have one.
 func NeedOf(a *jobs.Action) string {
-	switch lack := Lack(a); {
-	case lack != "", a.Status != history.Confirmed:
+	if lack := Lack(a); lack != "" || a.Status != history.Confirmed {
 		return lack
-	case a.Needs() == jobs.NeedsQueue:
+	}
+
+	switch a.Needs() {
+	case jobs.NeedsQueue:
 		return "No worker continues a wrapped call, so queue its message again, unless you have done that since it was confirmed. " +
 			"To correct the response that the program gets, use: " + SupplyCommand(a.ID)
-	case a.Needs() == jobs.NeedsResponse:
+	case jobs.NeedsResponse:
 		return "The program gets the object that has confirmed this call only if its contract accepts that as the response. " +
 			"Unless you know that it does, supply the response. Then queue its message again. To supply or correct the response, use: " + SupplyCommand(a.ID)
 	}

@@ -41,7 +41,8 @@ func isLoneSign(word string) bool { return currencySign.FindString(word) == word
 
 // isForMoney reports whether a field's name says that it has an amount, which may be in cents.
 func isForMoney(name string) bool {
-	hasWord := func(word string) bool { return strings.Contains(Fold(name), word) } // as in subtotal
+	folded := Fold(name)
+	hasWord := func(word string) bool { return strings.Contains(folded, word) } // as in subtotal
 	return (slices.ContainsFunc([]string{"amount", "total", "price"}, hasWord) || namesAny(centsNames, name)) && !names("id", name)
 }
 

@@ -102,9 +102,10 @@ type groupView struct {
 // groupViews sorts rows into their groups. rows[i] must be the rows of entries[i].
 func groupViews(groups []*backlog.Group, entries []store.Entry, rows [][]row) (views []groupView) {
 	for _, g := range groups {
-		v := groupView{Group: g, Link: "list?" + valuesOf(g.Narrow(backlog.Query{})).Encode()}
+		q := g.Narrow(backlog.Query{})
+		v := groupView{Group: g, Link: "list?" + valuesOf(q).Encode()}
 		if g.Reason == receipt.ReasonAwaitingCall { // A search also has the calls that are already confirmed.
-			v.Messages = "find?" + url.Values{"target": {g.Narrow(backlog.Query{}).Target}, "as": {"csv"}}.Encode()
+			v.Messages = "find?" + url.Values{"target": {q.Target}, "as": {"csv"}}.Encode()
 		}
 		for i, e := range entries {
 			if g.Has(e) {
