@@ -49,7 +49,7 @@ func NeedOf(a *jobs.Action) string {
 
 	switch a.Needs() {
 	case jobs.NeedsQueue:
-		return "No worker continues a wrapped call, so queue its message again, unless you have done that since it was confirmed. " +
+		return "No worker continues a wrapped call, so queue its message again, unless the program has already continued. " +
 			"To correct the response that the program gets, use: " + SupplyCommand(a.ID)
 	case jobs.NeedsResponse:
 		return "The program gets the object that has confirmed this call only if its contract accepts that as the response. " +
