@@ -548,3 +548,57 @@ func TestWebhookOvertakesFailedLookup(t *testing.T) {
 	_, err := d.Apply(t.Context())
 	require.Equal(t, "no effect: rejected", outcomeOf(err))
 }
+
+// Record gives its claim back because of a pause, and loses the acknowledgment. When it reads the
+// job, the pause is over, and recovery has sent the request.
+func TestRecoveryOvertakesPausedRecord(t *testing.T) {
+	for name, call := range map[string]func(*testing.T, store.Store, intentlog.Target){
+		"Record": func(t *testing.T, log store.Store, target intentlog.Target) {
+			claim, err := recovery.Record(t.Context(), log, order, target, nil)
+			require.Nil(t, claim)
+			before, ok := errors.AsType[*recovery.RecordedError](err)
+			require.True(t, ok, "%v", err)
+			require.NoError(t, before.Err)
+		},
+		"Send": func(t *testing.T, log store.Store, target intentlog.Target) {
+			r, err := recovery.Send(t.Context(), log, order, target, nil)
+			require.NoError(t, err)
+			require.Equal(t, "ch_1", r.Reference)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				effects := 0
+				target := intentlog.Target{Send: func(context.Context, receipt.Request) (*receipt.Receipt, error) {
+					effects++
+					return &receipt.Receipt{Reference: "ch_1"}, nil
+				}}
+
+				var log *memstore.Store
+				step := 0
+				log = memstore.New(&memstore.Options{Fault: func(op, job string, _ []store.Event) (before, after error) {
+					switch {
+					case job != "order":
+					case op == "Append" && step == 0:
+						step++
+						require.NoError(t, recovery.Pause(t.Context(), log, order.Target, intentlog.Cancellation{}, time.Time{}))
+					case op == "Append" && step == 1:
+						step++
+						return nil, errors.New("the acknowledgment is lost")
+					case op == "Load" && step == 2:
+						step++
+						require.NoError(t, recovery.Resume(t.Context(), log, order.Target, intentlog.Cancellation{}))
+						claim, err := decisionOf(t, log, nil, &recovery.Options{Targets: intentlog.Targets{order.Target: target}}).Apply(t.Context())
+						require.NoError(t, err)
+						_, err = claim.Send(t.Context())
+						require.NoError(t, err)
+					}
+					return nil, nil
+				}})
+
+				call(t, log, target)
+				require.Equal(t, 1, effects)
+			})
+		})
+	}
+}

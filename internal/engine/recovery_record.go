@@ -78,7 +78,10 @@ func (e *Engine) Record(ctx context.Context, in intent.Intent, svc *Service) (_ 
 	s.checkBeforeClaim(ctx)
 
 	claim, err := s.applySend(ctx, store.Head{}, maxStoreCall)
-	if errors.Is(err, errOutdated) && j.state != nil { // Recovery or an operator has taken the request.
+
+	// Recovery or an operator may have taken the request, or even finished it.
+	isConfirmed := claim == nil && err == nil
+	if isConfirmed || (errors.Is(err, errOutdated) && j.state != nil) {
 		return nil, new(j.withPause(ctx, j.state.Action(in.Action))), nil
 	}
 	return claim, nil, err
