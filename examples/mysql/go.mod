@@ -4,7 +4,7 @@ go 1.27.0
 
 require (
 	github.com/go-sql-driver/mysql v1.11.0
-	github.com/intentlog/intentlog v0.0.0-20270110080339-e2e238b7d165
+	github.com/intentlog/intentlog v0.0.0-20270110104712-6f835a14cc1d
 	github.com/stretchr/testify v1.12.1
 )
 

@@ -3,7 +3,7 @@ module github.com/intentlog/intentlog/examples/queue
 go 1.27.0
 
 require (
-	github.com/intentlog/intentlog v0.0.0-20270110080339-e2e238b7d165
+	github.com/intentlog/intentlog v0.0.0-20270110104712-6f835a14cc1d
 	github.com/jackc/pgx/v5 v5.14.1
 	github.com/riverqueue/river v0.53.0
 	github.com/riverqueue/river/riverdriver/riverpgxv5 v0.53.0

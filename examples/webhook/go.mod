@@ -3,7 +3,7 @@ module github.com/intentlog/intentlog/examples/webhook
 go 1.27.0
 
 require (
-	github.com/intentlog/intentlog v0.0.0-20270110080339-e2e238b7d165
+	github.com/intentlog/intentlog v0.0.0-20270110104712-6f835a14cc1d
 	github.com/standard-webhooks/standard-webhooks/libraries v1.4.2
 	github.com/stretchr/testify v1.12.1
 )
